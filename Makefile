@@ -421,7 +421,7 @@ verify-part-view-failures:
 	$(LONG_TESTS) -k test_views.LongViews -k test_a_result_of_very_wide_rows -k test_ten_jobs_with
 
 verify-part-view-sources:
-	$(LONG_TESTS) -k LongViewsOfSources
+	$(LONG_TESTS) -k LongViewsOfSources -k test_view_layers.RandomGraphs
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1

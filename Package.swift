@@ -371,6 +371,7 @@ let services: [Target] = [
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
             "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
+            "CatalogCore", "WireFormat",
         ],
         isCold: true
     ),

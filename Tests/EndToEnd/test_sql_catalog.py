@@ -70,7 +70,8 @@ class Catalog(WithCatalog):
         other = self.connect("read")
         self.assertEqual(other.query("SELECT shop.big.n, twice(1) FROM shop.big"), [("40", "2")])
         self.assertEqual(other.query("SHOW TABLES"), [("orders", "table"), ("shop.big", "view")])
-        self.assertEqual(other.query("SHOW CREATE TABLE orders"), [("orders", f"CREATE TABLE orders WITH (path = '{self.path}')")])
+        self.assertEqual(other.query("SHOW CREATE TABLE orders"),
+                         [("orders", f"CREATE TABLE orders WITH (path = '{self.path}')", "postgres")])
 
     def test_later_and_temporary_objects_do_not_change_a_stored_view(self):
         self.sql.run(f"""CREATE SCHEMA shop; CREATE {TWICE % 2}; CREATE VIEW shop.v AS SELECT twice(max(id)) AS n FROM orders;
@@ -105,7 +106,7 @@ class Catalog(WithCatalog):
     def test_dependents_are_protected(self):
         self.sql.run(f"""CREATE {TWICE % 2}; CREATE VIEW a AS SELECT twice(id) AS x FROM orders; CREATE SCHEMA s;
                          CREATE VIEW s.b AS SELECT x FROM a; CREATE VIEW c AS SELECT a.x FROM a, s.b""")
-        self.refuses("2BP01", "DROP TABLE orders", "DROP FUNCTION twice", "DROP SCHEMA s", "CREATE OR REPLACE VIEW a AS SELECT 'x' AS x")
+        self.refuses("2BP01", "DROP TABLE orders", "DROP FUNCTION twice", "DROP SCHEMA s", "CREATE OR REPLACE VIEW a AS SELECT 1 AS y")
         self.refuses("42P17", "CREATE OR REPLACE VIEW a AS SELECT x FROM c", "CREATE OR REPLACE VIEW c AS SELECT * FROM c")
         self.refuses("42809", "DROP VIEW orders", "DROP MATERIALIZED VIEW a", "REFRESH MATERIALIZED VIEW a",
                      "CREATE OR REPLACE VIEW orders AS SELECT 1")
@@ -162,17 +163,14 @@ class Catalog(WithCatalog):
         self.sql.run(f"CREATE OR REPLACE {view}; CREATE OR REPLACE {TWICE % 2}")
         self.assertEqual(self.sql.query("SELECT job FROM weir.views"), job)
         self.assertEqual(self.connect("read").query("SELECT n, hour FROM v"), [("60", "9")])
-        self.refuses("2BP01", f"CREATE OR REPLACE {TWICE % 3}", "CREATE OR REPLACE VIEW doubled AS SELECT 1::BIGINT AS n",
-                     saying="new name")
-        self.refuses("0A000", "CREATE MATERIALIZED VIEW w AS SELECT id FROM log JOIN v ON id = n", saying="plain view")
         self.sql.run("DROP TABLE log CASCADE")
 
     def test_a_materialized_view_warns_of_what_does_not_stay_current(self):
         self.sql.run(f"""CREATE TABLE log (id INT, total INT, note TEXT) WITH (path = '{self.path}', follow = true);
-            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE to_timestamp(id) < now() -- all
+            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id = 1 OR to_timestamp(id) < now() -- all
             ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM orders ORDER BY id DESC LIMIT 1""")
         self.assertEqual(self.sql.query("TABLE w"), [("2",)])
-        for text in ("changes to 'orders'", "as time passes", "ORDER BY", "only with REFRESH"):
+        for text in ("changes to 'orders'", "from the current time", "ORDER BY", "only with REFRESH"):
             self.assertEqual(sum(text in notice.message for notice in self.sql.notices), 1, text)
         self.sql.run("DROP TABLE log CASCADE")
 

@@ -76,7 +76,7 @@ class SQLConnections(WithConnections):
 
     def test_unsupported_statements_name_an_alternative(self):
         connection = self.connect()
-        for text in ["BEGIN ISOLATION LEVEL REPEATABLE READ", "SET default_transaction_isolation = serializable", "UPDATE t SET a = 1",
+        for text in ["BEGIN ISOLATION LEVEL SERIALIZABLE", "SET default_transaction_isolation = serializable", "UPDATE t SET a = 1",
                      "COPY t FROM STDIN", "LISTEN a", "DECLARE c SCROLL CURSOR FOR SELECT 1", "SET standard_conforming_strings = off"]:
             self.assertTrue(self.fails("0A000", connection.run, text).hint)
         self.assertIn("autocommit", self.fails("25001", connection.run, "BEGIN; CREATE VIEW refused AS SELECT 1 AS a").hint)

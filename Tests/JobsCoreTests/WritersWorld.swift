@@ -55,8 +55,10 @@ struct WritersWorld {
             if self.random.next(in: 0..<25) == 0 { self.injectFault() }
             if self.commit == nil { self.takeCheckpoint() } else { self.advance() }
         }
-        for index in self.calls.indices { self.calls[index].isFrozen = false }
-        for _ in 0..<Self.stepCount where !self.calls.isEmpty { self.advance() }
+        for _ in 0..<Self.stepCount where !self.calls.isEmpty {
+            for index in self.calls.indices { self.calls[index].isFrozen = false }
+            self.advance()
+        }
         if self.log != self.expected { self.fail("the log differs from the committed checkpoints") }
         if self.identities.values.contains(where: \.isOpen) { self.fail("a transaction was left open") }
     }

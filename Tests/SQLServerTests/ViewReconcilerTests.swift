@@ -30,7 +30,14 @@ private struct ModelCluster {
         (generation.isStreaming, generation.createdAt) = (isStreaming, self.now)
         generation.options.refreshMilliseconds = isStreaming ? nil : 10_000
         view.pending = generation
-        try self.views.create(view, .replace, boundIn: self.views)
+        try self.views.deploy(view, plannedIn: self.views)
+    }
+
+    mutating func alter(_ name: String) throws {
+        self.index += 1
+        guard var generation = self.views[.relation(name)]?.current else { return }
+        generation.script = "SELECT \(self.index)"
+        try self.views.apply(Deployment([.init(.relation(name), .alter(generation))]), plannedIn: self.views)
     }
 
     func steps(seeing jobs: JobCatalog? = nil) -> [ViewReconciler.Step] {
@@ -50,6 +57,8 @@ private struct ModelCluster {
         case .submit(let program, _, _): try self.apply(.submit(program))
         case .change(let key, let change): self.views.apply(change, to: key, newID: "g\(self.index)", at: self.now)
         case .retire(let job): try self.apply(.view(job, .retire))
+        case .rewrite(let job, let script, let count):
+            try self.apply(.view(job, .rewrite(script: Array(script.utf8), parallelism: count)))
         case .retry(let job, _): try self.apply(.view(job, .retry))
         case .release(let job): try self.apply(.view(job, .release))
         case .copy(var checkpoint, let node):
@@ -96,6 +105,28 @@ private struct ModelCluster {
 }
 
 struct ViewReconcilerTests {
+    @Test(arguments: [false, true])
+    func `a rebuild waits for that of its input, and fails with it`(inputFails: Bool) throws {
+        var cluster = ModelCluster()
+        for name in ["input", "reader"] { try cluster.create(name) }
+        try cluster.settle()
+        var next = ["new input", "new reader"].map {
+            Generation(id: $0.replacing(" ", with: "-"), script: $0, definition: Definition(text: $0))
+        }
+        next[1].awaited = [next[0].id]
+        let steps = zip(["input", "reader"], next).map { Deployment.Step(.relation($0), .rebuild($1)) }
+        try cluster.views.apply(Deployment(steps), plannedIn: cluster.views)
+
+        for step in cluster.steps() { try cluster.perform(step) }
+        let started = cluster.jobs.generationJobs.filter { $0.generation.hasPrefix("new") }
+        try cluster.run(started[0], fails: inputFails)
+        try cluster.settle()
+
+        let reader = try #require(cluster.views[.relation("reader")])
+        #expect(started.map(\.generation) == ["new-input"] && reader.pending == nil)
+        #expect((reader.current?.id == "new-reader") != inputFails && reader.current?.isOutdated == inputFails)
+    }
+
     @Test(arguments: Seeds.first(20))
     func `views keep their rows and converge although steps are lost, repeated and delayed`(seed: UInt64) throws {
         var (cluster, random, outdated) = (ModelCluster(), SplitMix64(seed: seed), JobCatalog())
@@ -110,7 +141,8 @@ struct ViewReconcilerTests {
             case 4: cluster.sent += cluster.steps(seeing: outdated)
             case 5: cluster.present = (1...4).map { ReplicaID(node: $0) }.filter { $0.node != step % 4 + 1 }
             case 6 where !jobs.isEmpty: try cluster.apply(.view(jobs[step % jobs.count].id, .refresh))
-            case 7...11:
+            case 7: try cluster.alter(name)
+            case 8...11:
                 if !jobs.isEmpty { try cluster.run(jobs[step % jobs.count], fails: random.chance(percent: 15)) }
             case 12...16:
                 if !cluster.sent.isEmpty { try cluster.perform(cluster.sent[random.next(in: cluster.sent.indices)]) }
@@ -127,6 +159,10 @@ struct ViewReconcilerTests {
 
         #expect(cluster.steps().isEmpty && cluster.keepsRows, "seed \(seed)")
         #expect(cluster.views.materializedViews.allSatisfy { $0.pending == nil }, "seed \(seed)")
+        for generation in cluster.generations where generation.isStreaming {
+            let job = cluster.jobs.generationJobs.first { $0.generation == generation.id }
+            #expect(cluster.jobs[job?.id ?? 0]?.program.source == Array(generation.script.utf8), "seed \(seed)")
+        }
         #expect(cluster.jobs.generationJobs.map(\.generation).sorted() == cluster.generations.map(\.id).sorted())
         #expect(
             cluster.jobs.generationJobs.allSatisfy { Set(cluster.present).isSubset(of: $0.checkpoint?.holders ?? []) }

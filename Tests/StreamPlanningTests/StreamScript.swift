@@ -220,6 +220,7 @@ struct PlanChecker {
         }
         switch stage.operation {
         case .pass: return (nil, input, updates, true)
+        case .differences, .lifespan: return ([[]], stage.types, true, true)
         case .windowAggregate(let keys, let time, _, let calls):
             try self.check(calls.flatMap(\.expressions), input)
             try self.require(!calls.contains(where: \.isDistinct), "a window aggregate has a DISTINCT call")

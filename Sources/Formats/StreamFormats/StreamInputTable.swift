@@ -26,6 +26,9 @@ package final class StreamInputTable: StreamTable {
     /// The ranges of a topic that batch queries read, or nil for any other table.
     private let listing: LogTable.Listing?
 
+    /// The source of a table that has no connector.
+    package let ownSource: (any Source)?
+
     /// The maximum size of one record in bytes.
     static let recordBytesLimit = 16 << 20
 
@@ -51,6 +54,17 @@ package final class StreamInputTable: StreamTable {
         self.layout = layout
         self.stored = stored
         self.listing = log.map { LogTable.Listing(layout.waiting($0)) }
+        self.ownSource = nil
+    }
+
+    /// Creates the table of a materialized view, whose source only announces its checkpoints.
+    package init(view streaming: StreamProperties, _ fields: [Field], source: any Source, _ formats: StreamFormats) {
+        (self.summary, self.fields, self.streaming, self.ownSource) = (streaming.name, fields, streaming, source)
+        self.sourceSettings = ConnectorSettings(name: "view", arguments: [], options: [:])
+        self.connector = SQLConnector("view", among: [])
+        (self.onError, self.idleAfter, self.futureLimit, self.advancesWhenIdle) = (.fail, nil, nil, false)
+        let codec = TextCodec(format: TextFormat(catalog: formats.formats), name: "", summary: streaming.name)
+        (self.layout, self.stored, self.listing) = (MessageLayout([], values: codec), nil, nil)
     }
 
     package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
@@ -86,6 +100,7 @@ package final class StreamInputTable: StreamTable {
         fields: [Int],
         connectors: any ConnectorResolver
     ) throws(ConnectorError) -> any Source {
+        if let ownSource { return ownSource }
         guard let table = self.batchInput else {
             let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
             if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }

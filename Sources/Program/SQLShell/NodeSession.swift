@@ -91,6 +91,19 @@ final class NodeSession: Sendable {
     }
 }
 
+extension NodeSession {
+    /// Runs a statement whose columns are texts, and returns its rows by column name.
+    func rows(of text: String) throws(Problem) -> [[String: String]] {
+        struct Document: Decodable { let rows: [[String: String]] }
+        let request = JSONValue(["sql": .string(text), "session": .string(self.id), "format": .string("json")])
+        let reply = try Self.check { try self.client.send(.post, "/v1/sql", body: Array(request.text.utf8)) }
+        guard let document = try? JSONDecoder().decode(Document.self, from: Data(reply.body)) else {
+            throw Problem(detail: "the node's reply is malformed")
+        }
+        return document.rows
+    }
+}
+
 private final class Flag: Sendable {
     private let storage: Atomic<Bool>
 

@@ -1,7 +1,7 @@
 package import APIClient
 internal import Columns
-internal import FluentSyntax
-internal import QueryExecution
+package import FluentSyntax
+package import QueryExecution
 
 /// The part of `weir sql --server` that decides whether statements run in this process or on the node.
 ///
@@ -206,6 +206,39 @@ package final class StatementRouter {
             }
         }
         return cancellation.isCancelled ? .cancelled : .finished
+    }
+
+    /// Applies the definitions of some files to a copy of the node's catalog.
+    ///
+    /// - Returns: The name, the kind, the outcome and the reason for each object.
+    package func preview(_ sources: [SourceFile], in shell: SQLShell) throws(QueryFailure) -> [[String: String]] {
+        let cancellation = QueryCancellation()
+        func ask<Value>(_ body: () throws(NodeSession.Problem) -> Value) throws(QueryFailure) -> Value {
+            do { return try body() } catch {
+                throw QueryFailure(withoutPlace: "cannot check the definitions on the node: \(error.detail)")
+            }
+        }
+        let session = try ask { () throws(NodeSession.Problem) in try self.connect(shell, cancellation) }
+        _ = try ask { () throws(NodeSession.Problem) in try session.rows(of: "SET dry_run = true") }
+        for source in sources {
+            let text = QueryText(source, parameters: self.variables)
+            if let failure = text.syntaxFailure { throw failure }
+            let statements: [Statement] = QuerySession.statementRanges(in: source.bytes).map {
+                (StatementOutline(Array(source.bytes[$0])), $0)
+            }
+            let definitions = statements.filter { $0.outline.isDeclaration || $0.outline.verb == "alter" }
+            if case .failed(let failure) = self.send(
+                definitions[...],
+                of: text,
+                to: session,
+                stores: true,
+                shell,
+                cancellation
+            ) {
+                throw failure
+            }
+        }
+        return try ask { () throws(NodeSession.Problem) in try session.rows(of: "SHOW CHANGES") }
     }
 
     private static func outcome(

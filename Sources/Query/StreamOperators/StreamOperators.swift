@@ -35,6 +35,7 @@ package enum StreamOperators {
         case .over(let keys, let time, let calls):
             return try OverOperator(keys: keys, time: time, calls: calls, stage, context)
         case .recomputedWindow(let specification): return UpdatingWindow(stage, specification, context)
+        case .differences, .lifespan: preconditionFailure("the operators of views must be created by their stream")
         case .aggregate, .join, .rank, .normalise, .pass, .sink: return try UpdatingOperators.make(stage, context)
         }
     }

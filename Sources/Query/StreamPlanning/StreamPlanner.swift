@@ -57,6 +57,9 @@ package enum StreamPlanner {
         /// Whether window functions that have no incremental operator are recomputed instead of being refused.
         package var recomputesWindows = false
 
+        /// Whether rows enter and leave as time passes, if a condition compares them with the processing time.
+        package var followsClock = false
+
         /// The value of `state_ttl` in milliseconds.
         package var stateTimeToLive: Int64?
 
@@ -144,6 +147,7 @@ package enum StreamPlanner {
         guard let rewritten else { throw .tooComplex }
         // Each rule changes the choice of operators, so a query that runs without it keeps its plan and state.
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)
+        rules.followsClock = options.followsClock
         while true {
             do {
                 let planned = try self.plan(roots, Analyser(rewritten, identifiers: identifiers, rules: rules), options)

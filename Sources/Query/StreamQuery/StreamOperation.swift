@@ -63,8 +63,31 @@ package enum StreamOperation: Sendable {
     /// columns. Otherwise all columns are keys. The retraction of an unknown row is counted and dropped.
     case normalise(keys: [Int], replaces: Bool)
 
+    /// Emits the changes between the checkpoints of the materialized view that is the source with this index.
+    ///
+    /// Each input row only signals that there is a new checkpoint.
+    case differences(source: Int)
+    /// Emits the rows that satisfy a comparison with the processing time, and updates them as that time passes.
+    case lifespan(LifespanStep)
+
     /// Writes rows to the destination with this index, in the given mode.
     case sink(Int, SinkMode)
+}
+
+/// A comparison of a column with a bound that rises with the processing time.
+package struct LifespanStep: Sendable {
+    /// The position of the column, which is stored as a 64-bit integer.
+    package var column: Int
+
+    /// One of the four inequalities, with the column on its left.
+    package var comparison: Expression.Comparison
+
+    /// The bound, whose only input column is the processing time.
+    package var bound: Expression
+
+    package init(column: Int, comparison: Expression.Comparison, bound: Expression) {
+        (self.column, self.comparison, self.bound) = (column, comparison, bound)
+    }
 }
 
 /// The form in which a destination receives the result of a query.

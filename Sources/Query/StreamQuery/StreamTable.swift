@@ -48,6 +48,12 @@ package struct StreamProperties: Hashable, Sendable {
     package var primaryKey: [Int] = []
     package var watermark: Watermark?
 
+    /// Whether the table is a materialized view, whose exact changes are the differences between its checkpoints.
+    package var isView = false
+
+    /// The field that the view's own watermark tracks, if its rows are only appended.
+    package var viewTime: EventTime?
+
     package init(name: String, isBounded: Bool) {
         self.name = name
         self.isBounded = isBounded

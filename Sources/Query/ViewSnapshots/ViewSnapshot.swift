@@ -97,6 +97,19 @@ package final class ViewSnapshot: Sendable {
         try ViewDifference(from: old, to: self)
     }
 
+    /// Returns the lowest value of the first key column, an integer without NULLs, that is at least `lower`.
+    ///
+    /// The row may have been retracted.
+    package func lowestKey(from lower: Int64) -> Int64? {
+        let (column, ranges) = (self.layout.key[0], self.ranges(from: [.int64(lower)], through: []) ?? [])
+        return zip(self.runs, ranges).compactMap { run, range -> Int64? in
+            guard let position = range.first, case let page = run.pages[position / ColumnBatch.rowLimit].rows,
+                case .int64(let value) = page.columns[column][position % ColumnBatch.rowLimit]
+            else { return nil }
+            return value
+        }.min()
+    }
+
     private static func deletions(_ all: [[Deletions]], amongFirst count: Int) -> [[Deletions]] {
         all.prefix(count).enumerated().map { index, lists in Array(lists.prefix(count - 1 - index)) }
     }

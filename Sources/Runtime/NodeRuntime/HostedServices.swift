@@ -60,7 +60,10 @@ package final class HostedServices: Sendable {
             }
         },
         Entry(kind: .sql) { host, id in
-            if let views = host.service(ViewNodeService.self) { try host.sql.start(as: id, views: views) }
+            if let views = host.service(ViewNodeService.self) {
+                host.service(WorkerStoreService.self)?.use(views)
+                try host.sql.start(as: id, views: views)
+            }
             return host.sql
         },
     ]

@@ -4,11 +4,18 @@ internal import Environment
 internal import Platform
 internal import ProgramRuntime
 internal import Synchronization
+internal import ViewService
 
 /// A service that lets the worker processes of a node read and write the cluster's store.
 final class WorkerStoreService: NodeService {
     private let relay: StoreRelay
     private let directory: String
+    private let views = Views()
+
+    /// The service that tells workers about the checkpoints of views, which starts after this one.
+    private final class Views: Sendable {
+        let service = Mutex<ViewNodeService?>(nil)
+    }
 
     /// The time of the next attempt to publish the address, or nil once it is published.
     private let retryAt = Mutex<Duration?>(nil)
@@ -16,7 +23,9 @@ final class WorkerStoreService: NodeService {
     private static let retryInterval = Duration.seconds(5)
 
     init(node: ClusterNode, data: ClusterDataLog) throws {
-        self.relay = try StoreRelay(data, node: node)
+        self.relay = try StoreRelay(data, node: node) { [views] request, respond in
+            views.service.withLock { $0 }?.serveWorker(request, respond: respond) ?? false
+        }
         self.directory = node.configuration.directory
         self.publish()
         node.post { $0.attach(self, observing: nil, receiving: nil) }
@@ -42,5 +51,10 @@ final class WorkerStoreService: NodeService {
         if isDue { try? DetachedThread.start(name: "weir-relay") { self.publish() } }
     }
 
-    func stop() { self.relay.close() }
+    func use(_ views: ViewNodeService) { self.views.service.withLock { $0 = views } }
+
+    func stop() {
+        self.relay.close()
+        self.views.service.withLock { $0 = nil }
+    }
 }

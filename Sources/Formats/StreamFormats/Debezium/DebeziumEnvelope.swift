@@ -4,7 +4,7 @@ internal import TableFormats
 internal import TableKit
 
 /// Debezium's envelope of an old row, a new row and an operation, in any format that has structures.
-struct DebeziumEnvelope: Sendable {
+struct DebeziumEnvelope: Hashable, Sendable {
     static let truncation = "the source table was truncated, and a stream cannot apply a truncation"
 
     /// The declared unit of time values in nanoseconds, if any.

@@ -94,7 +94,7 @@ struct MessageLayout: Sendable {
 }
 
 /// The options of a table that determine its ``MessageLayout``.
-struct MessageSettings {
+struct MessageSettings: Hashable {
     private(set) var envelope: DebeziumEnvelope?
     var keyFormat: String?
     private(set) var keyFields: [String] = []
@@ -104,6 +104,12 @@ struct MessageSettings {
 
     /// The options of the formats that the catalogue adds.
     private(set) var formatOptions: [String: SettingValue] = [:]
+
+    func keepingFormatOptions(where isKept: (String) -> Bool) -> Self {
+        var copy = self
+        copy.formatOptions = self.formatOptions.filter { isKept($0.key) }
+        return copy
+    }
 
     /// Removes these options from a table, and the name of the envelope from its format.
     ///

@@ -19,8 +19,12 @@ struct CheckCommand: ToolCommand {
             which combining changes the result. Numbers are compared to nine digits, so that rounding \
             errors are ignored.
 
+            With --server, it prints whether each object in a file of SQL definitions would be created, \
+            unchanged, altered in place, rebuilt or refused, and changes nothing.
+
               weir check jobs/word-count/job.fl
               weir check jobs/*/job.fl --json
+              weir check views.sql --server 127.0.0.1:8401
               weir check --combiner job.fl --seed 17
             """
     )
@@ -41,7 +45,7 @@ struct CheckCommand: ToolCommand {
         name: .customShort("D", allowingJoined: true),
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
-            "Set a program parameter, which is used when jobs are evaluated for --combiner.",
+            "Set a parameter of the SQL statements, or of the jobs that --combiner evaluates.",
             valueName: "name=value"
         ),
         transform: ParameterDefinition.parse
@@ -60,16 +64,24 @@ struct CheckCommand: ToolCommand {
     var quiet = false
 
     @OptionGroup var query: QueryModeOption
+    @OptionGroup var address: ServerAddress
 
     func validate() throws {
         try self.query.validate(for: self.jobs)
         guard self.seed == nil || self.combiner else {
             throw ValidationError("--seed has no effect without --combiner; add --combiner")
         }
+        guard self.address.server == nil || self.jobs.allSatisfy(QueryFile.isSQL) else {
+            throw ValidationError("--server checks only files of SQL definitions")
+        }
         try ParameterDefinition.checkUnique(self.parameters)
     }
 
     func perform(_ console: Console) -> CommandStatus {
+        self.address.server == nil ? self.checkLocally(console) : self.checkOnServer(console)
+    }
+
+    private func checkLocally(_ console: Console) -> CommandStatus {
         var status = CommandStatus.done
         var diagnostics: [JSONValue] = []
         var combiners: [JSONValue] = []

@@ -72,6 +72,16 @@ struct SQLCommand: ToolCommand {
     @OptionGroup var query: QueryModeOption
 
     @Option(
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp(
+            "With --mode batch, read a table from this file instead of its source. Repeatable.",
+            valueName: "table=path"
+        ),
+        transform: ParameterDefinition.parse
+    )
+    var fixture: [ParameterDefinition] = []
+
+    @Option(
         help: ArgumentHelp("Stop a stream when no input has arrived for this long.", valueName: "time"),
         transform: TimeValue.positive
     )
@@ -79,6 +89,9 @@ struct SQLCommand: ToolCommand {
 
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
+        guard self.fixture.isEmpty || self.query.mode == .batch && self.address.server == nil && !self.remote else {
+            throw ValidationError("--fixture needs --mode batch, and cannot be used with a server")
+        }
         guard self.statements == nil || self.file.isEmpty else {
             throw ValidationError("statements and --file cannot be used together")
         }
@@ -105,6 +118,7 @@ struct SQLCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         var options = QueryOptions(mode: self.query.mode)
         options.settings.untilIdle = self.untilIdle
+        options.fixtures = Dictionary(ParameterDefinition.values(self.fixture).map { ($0.lowercased(), $1) }) { $1 }
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism
         options.settings.workerCount = self.processes
@@ -136,6 +150,11 @@ struct SQLCommand: ToolCommand {
     /// Runs scripts in one session, until one of them fails.
     private func run(_ sources: [SourceFile], in shell: SQLShell, _ console: Console) -> CommandStatus {
         guard QueryFile.uses(self.parameters.map(\.name), in: sources, console: console) else { return .refused }
+        let tables = self.fixture.isEmpty ? [] : sources.flatMap(QuerySession.definedTables)
+        if let unknown = self.fixture.first(where: { !tables.contains($0.name.lowercased()) }) {
+            console.note("error: --fixture names the table '\(unknown.name)', which the statements do not define")
+            return .refused
+        }
         for source in sources {
             let status = CommandStatus(shell.run(source))
             guard status == .done else { return status }

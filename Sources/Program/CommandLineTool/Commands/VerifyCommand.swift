@@ -146,8 +146,8 @@ struct VerifyCommand: ToolCommand {
             QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: [source], console: console)
         else { return .refused }
         let server = ServerOptions(self.address)
-        let verifier = Self.verifier(of: self.state ?? self.file, server, options)
         options.readViews { [options] in Self.verifier(of: try Self.job(ofView: $0, server), server, options) }
+        let verifier = Self.verifier(of: self.state ?? self.file, server, options)
         options.streams = verifier
         var findings = QueryFile.session(options, server: self.address.server, console: console).check(source)
         // A job that reads only bounded files has a checkpoint only if it ran with --mode stream.

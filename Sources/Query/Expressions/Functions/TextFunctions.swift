@@ -93,6 +93,7 @@ enum TextFunctions {
             .text(Self.overlay)
         ),
         ScalarFunction("chr", [.bigint], .text, [.fallible], .text(Self.character)),
+        ScalarFunction("error", [.text], .null, [.fallible], .batch(Self.raise)),
     ]
 
     private static let encodings: [ScalarFunction] = [
@@ -322,6 +323,17 @@ enum TextFunctions {
         output.append(text.suffix(from: text.length(ofFirst: kept + replaced)))
         return true
     }
+
+    private static func raise(_ call: FunctionCall) -> Column {
+        let messages = call.arguments[0]
+        if let row = (0..<call.count).first(where: { !messages.isNull($0) }), case .bytes(let text) = messages[row] {
+            call.fail(QueryError("raised", String(decoding: text.prefix(Self.messageBytesLimit), as: UTF8.self)))
+        }
+        return Column(SQLType.null.storage, repeating: .null, count: call.count)
+    }
+
+    /// The length at which the message of `error` is cut.
+    private static let messageBytesLimit = 4 << 10
 
     private static func character(_ row: Row, _ output: inout TextWriter) -> Bool? {
         guard let code = UInt32(exactly: row.int64(0)), let scalar = Unicode.Scalar(code) else {

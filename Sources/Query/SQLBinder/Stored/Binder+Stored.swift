@@ -2,6 +2,7 @@ package import Columns
 internal import Expressions
 internal import QueryPlan
 package import SQLSyntax
+internal import StreamQuery
 
 extension Binder {
     var stored: (any StoredObjects)? { self.context.resolver.stored }
@@ -40,8 +41,9 @@ extension Binder {
             for (position, field) in rows.fields.enumerated() where field.narrow == [.uuid] && field.type == .text {
                 rows.plan.columns[position].details = TypeDetails(modifier: .providedUUID, narrow: [.uuid])
             }
+            if (table as? any StreamTable)?.streaming.isBounded == false { self.isUnbounded = true }
             relation = self.relation(rows, named: name.text)
-            relation.columns = Array(relation.columns.prefix(found.fields.count))
+            relation.columns = try Self.viewColumns(found.fields, among: relation, at: name.range)
         case .definition(let statement):
             if case .createView(_, let columns, let query) = statement.kind {
                 var view = ViewDefinition(name: found.name, columns: columns, query: query, source: statement.source)
@@ -54,6 +56,23 @@ extension Binder {
         let schema = found.name.contains(".") ? found.name.prefix { $0 != "." }.lowercased() : "public"
         for position in relation.columns.indices { relation.columns[position].schema = schema }
         return relation
+    }
+
+    /// Returns the columns of a materialized view that a definition knows, which a replacement may have moved.
+    private static func viewColumns(
+        _ fields: [Field],
+        among relation: Relation,
+        at range: Range<Int>
+    ) throws(QueryError) -> [ScopeColumn] {
+        let known = Array(relation.columns.prefix(fields.count))
+        guard known.map(\.name) != fields.map(\.name) else { return known }
+        return try fields.map { field throws(QueryError) in
+            if let column = relation.columns.first(where: { $0.name == field.name && $0.value.type == field.type }) {
+                return column
+            }
+            let message = "the materialized view no longer has the column '\(field.name)' as \(field.type)"
+            throw QueryError("invalid-definition", message, help: "replace the view that reads it", at: range)
+        }
     }
 
     /// Returns the stored table that a statement writes, or nil if the name is not stored.

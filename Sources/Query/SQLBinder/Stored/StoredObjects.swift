@@ -72,7 +72,7 @@ extension QueryError {
 
     static func needsServer(_ syntax: StoredSyntax) -> QueryError {
         var help = "run 'weir node --sql 127.0.0.1:5401', and connect with psql or 'weir sql --server URL --remote'"
-        if case .createView = syntax { help += "; or use CREATE TABLE … AS or CREATE VIEW" }
+        if case .createView = syntax { help += "; or evaluate it as a plain view with --mode batch" }
         return QueryError("unsupported", "\(syntax.command) is not supported without a SQL server", help: help)
     }
 }

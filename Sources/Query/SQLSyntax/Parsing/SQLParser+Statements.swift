@@ -169,7 +169,7 @@ extension SQLParser {
         return table
     }
 
-    private func tableElement(_ table: inout TableSyntax) throws(QueryError) {
+    func tableElement(_ table: inout TableSyntax) throws(QueryError) {
         if self.isAt("watermark", "for") { return try self.watermark(of: &table) }
         if self.accept("constraint") { _ = try self.name() }
         if self.isAt("primary", "key") {

@@ -3,7 +3,7 @@ internal import Columns
 /// A statement that has a meaning only with the stored catalog of a cluster.
 package enum StoredSyntax: Sendable {
     package enum Listing: String, Sendable {
-        case secrets, views, schemas, functions
+        case secrets, views, schemas, functions, changes
         case materializedViews = "materialized views"
     }
 
@@ -13,6 +13,7 @@ package enum StoredSyntax: Sendable {
     case createView(CreationSyntax, columns: [Name], options: [OptionSyntax], Statement)
     case dropViews([Name], isOptional: Bool, cascades: Bool)
     case refresh(Name)
+    case alter(AlterationSyntax)
     case subscribe(Name)
     case showCreate(Name, isFunction: Bool)
     case show(Listing)
@@ -24,6 +25,7 @@ package enum StoredSyntax: Sendable {
         case .dropSecrets: "DROP SECRET"
         case .createView: "CREATE MATERIALIZED VIEW"
         case .dropViews: "DROP MATERIALIZED VIEW"
+        case .alter(let syntax): syntax.isView ? "ALTER MATERIALIZED VIEW" : "ALTER TABLE"
         case .refresh: "REFRESH MATERIALIZED VIEW"
         case .subscribe: "SUBSCRIBE"
         case .showCreate: "SHOW CREATE"
@@ -52,6 +54,7 @@ extension SQLParser {
             if isSecret { return .dropSecrets(names, isOptional: isOptional, cascades: cascades) }
             return .dropViews(names, isOptional: isOptional, cascades: cascades)
         }
+        if let alteration = try self.alteration() { return .alter(alteration) }
         if self.accept("refresh") {
             try self.expectMaterializedView()
             // Reads always continue during a refresh.
@@ -101,7 +104,7 @@ extension SQLParser {
     /// Parses the rest of `CREATE SECRET`, with an error that quotes none of it.
     private func createSecret(replaces: Bool) throws(QueryError) -> StoredSyntax {
         guard let creation = try? self.creation(replaces: replaces, self.name), self.accept("as"),
-            self.current.kind == .string, self.peek(1).kind == .end || self.peek(1).matches(";")
+            [.string, .parameter].contains(self.current.kind), self.peek(1).kind == .end || self.peek(1).matches(";")
         else {
             let help = "write CREATE SECRET name AS 'value'"
             throw QueryError("syntax", "CREATE SECRET needs a name and one string", help: help, at: self.current.range)
@@ -131,5 +134,15 @@ extension SQLParser {
         else { return nil }
         self.advance()
         return try self.label()
+    }
+}
+
+extension Statement {
+    /// The statement that creates a plain view with the query of a materialized one, or any other statement itself.
+    package var asPlainView: Statement {
+        guard case .stored(.createView(let creation, let columns, _, let body)) = self.kind,
+            case .query(let query) = body.kind
+        else { return self }
+        return Statement(kind: .createView(creation, columns: columns, query), range: self.range, source: self.source)
     }
 }

@@ -31,6 +31,7 @@ final class Node {
         case recomputedWindow(WindowSpecification)
         case temporalJoin(TemporalMethod)
         case clock(ClockMethod)
+        case lifespan(LifespanMethod)
     }
 
     let plan: LogicalPlan
@@ -72,6 +73,9 @@ final class Analyser {
 
         /// Whether the partitions of a window function are recomputed if event time does not order it.
         var recomputesWindows = false
+
+        /// Whether a comparison with the processing time is updated as that time passes.
+        var followsClock = false
     }
 
     let rules: Rules
@@ -114,6 +118,7 @@ final class Analyser {
     }
 
     private func choose(_ plan: LogicalPlan, _ place: Place) throws(QueryError) -> Node {
+        if self.rules.followsClock, let node = try self.lifespans(plan, place) { return node }
         switch plan.operation {
         case .scan(let table as any StreamTable, let fields): return self.source(plan, table, fields, place)
         case .scan(let table, let fields):
@@ -252,7 +257,9 @@ final class Analyser {
         facts.isBackfill = self.rules.backfills != nil && !facts.isLive && properties.changes == .appends
         self.lineage.record(plan)
         if properties.changes != .appends {
-            let help = "read the table in an append-only format, such as json"
+            let help =
+                properties.isView
+                ? "read a view that only appends rows" : "read the table in an append-only format, such as json"
             facts.cause = Facts.Cause(
                 subject: "the changes of the table '\(properties.name)'",
                 help: help,
@@ -262,6 +269,9 @@ final class Analyser {
             if !key.isEmpty, key.count == properties.primaryKey.count { facts.keys = [Set(key)] }
         } else if let key = self.checkedKey(of: plan) {
             facts.keys = [key]
+        }
+        if let time = properties.viewTime, let column = columns[time.column] {
+            facts.times[column.id] = TimeColumn(group: self.makeNumber(), shift: time.shift)
         }
         if let watermark = properties.watermark, !facts.updates || isVersioned {
             let time = TimeColumn(group: self.makeNumber(), shift: 0)

@@ -21,14 +21,19 @@ extension Lowering {
             )
             self.sources.append(source)
         }
-        let slot = isVersioned ? \SourceDraft.versionStage : \SourceDraft.stage
-        if properties.changes != .appends, self.sources[index][keyPath: slot] == nil {
+        let slot = isVersioned && !properties.isView ? \SourceDraft.versionStage : \SourceDraft.stage
+        if properties.isView, isVersioned, properties.changes != .appends {
+            let message = "a temporal join cannot read the view '\(properties.name)', which keeps no earlier versions"
+            self.fail(QueryError("unsupported", message, help: "join the view's table", at: node.place.range))
+        }
+        if properties.changes != .appends || properties.isView, self.sources[index][keyPath: slot] == nil {
             self.sources[index].fields.formUnion(properties.primaryKey)
             self.sources[index][keyPath: slot] = self.drafts.count
             // The columns of this stage are filled in when all readers of the table are known.
-            let name = self.uniqueName("\(self.sources[index].name)/\(isVersioned ? "versions" : "normalise")")
+            let kind = properties.isView ? "differences" : isVersioned ? "versions" : "normalise"
+            let name = self.uniqueName("\(self.sources[index].name)/\(kind)")
             var stage = StreamQuery.Stage(name: name, .pass, edges: [], inputTypes: [], types: [])
-            (stage.range, stage.isVersioned) = (node.place.range, isVersioned)
+            (stage.range, stage.isVersioned) = (node.place.range, isVersioned && !properties.isView)
             self.drafts.append(Draft(stage: stage, branches: []))
         }
         self.sources[index].fields.formUnion(columns.map(\.1))
@@ -176,7 +181,8 @@ extension Lowering {
         }
         for (index, source) in self.sources.enumerated() {
             for case let stage? in [source.stage, source.versionStage] {
-                self.normalise(query.sources[index], index: index, in: &query.stages[stage])
+                let complete = source.table.streaming.isView ? self.subtract : self.normalise
+                complete(query.sources[index], index, &query.stages[stage])
             }
         }
         return query

@@ -247,6 +247,7 @@ final class Lowering {
         case .recomputedWindow(let window): return self.recomputedWindow(node, window, needed: needed)
         case .temporalJoin(let method): return self.temporalJoin(node, method, needed: needed)
         case .clock(let method): return self.clock(node, method, needed: needed)
+        case .lifespan(let method): return self.lifespan(node, method, needed: needed)
         case .plain: break
         }
         switch node.plan.operation {

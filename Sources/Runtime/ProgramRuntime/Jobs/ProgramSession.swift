@@ -160,7 +160,8 @@ package final class ProgramSession: Sendable {
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster, options.batchCluster) = (true, run.cluster, run.batchCluster)
-        options.viewTables = WorkerViews(nodeDirectory: self.nodeDirectory).table
+        let views = WorkerViews(nodeDirectory: self.nodeDirectory)
+        (options.viewTables, options.viewFeeds) = (views.table, views.feed)
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)
     }

@@ -64,6 +64,7 @@ final class CallRun: Sendable {
         let ranges = QuerySession.statementRanges(in: bytes)
         guard !ranges.isEmpty else { throw .invalid("the request has no statement; send {\"sql\": \"SELECT 1\"}") }
         try session.apply(request.settings ?? [:])
+        if request.settings?["dialect"] != nil { session.queries.hasChosenDialect = true }
         session.queries.description.clients = self.admission
         session.queries.description.processID = self.processID
         self.admission.add(self.client)

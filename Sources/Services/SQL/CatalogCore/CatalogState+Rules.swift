@@ -5,13 +5,15 @@ package enum CreationMode: Sendable, CaseIterable { case fail, replace, skip }
 
 /// The rules of `CREATE` and `DROP`.
 ///
-/// They keep three invariants: every dependency exists and has the columns that its dependents know, there are no
-/// cycles, and every definition that a materialized view has copied into its script is unchanged.
+/// They keep two invariants: every dependency exists, and there are no cycles.
 extension CatalogState {
     package static let objectLimit = 10_000
     package static let definitionBytesLimit = 256 << 10
     package static let secretBytesLimit = 64 << 10
     package static let nameBytesLimit = 255
+
+    /// The length of the longest chain of materialized views that read each other.
+    package static let layerLimit = 16
     private static let listedLimit = 5
 
     /// The error of a statement that must be bound again.
@@ -20,31 +22,6 @@ extension CatalogState {
         "another statement has changed an object that this one uses",
         help: "run the statement again"
     )
-
-    /// Adds or replaces an object, whose statement was bound in the state `base`.
-    ///
-    /// A materialized view must have a pending generation. An identical definition changes nothing.
-    package mutating func create(
-        _ new: StoredObject,
-        _ mode: CreationMode,
-        boundIn base: CatalogState
-    ) throws(QueryError) {
-        guard try self.needsCreation(new.kind, new.key, mode, text: new.definition.text) else { return }
-        try self.checkLimits(new.key, bytes: new.definition.text.utf8.count, limit: Self.definitionBytesLimit)
-        try self.checkRequirements(of: new, boundIn: base)
-        guard var object = self[new.key] else {
-            var added = new
-            added.oid = self.nextOID
-            self[new.key] = added
-            self.nextOID += 1
-            return
-        }
-        guard (object.pending?.definition ?? object.definition) != new.definition else { return }
-        try self.checkReplacement(of: object, with: new)
-        if object.current == nil { object.definition = new.definition }
-        object.pending = object.current?.definition == new.definition ? nil : new.pending
-        self[new.key] = object
-    }
 
     /// Returns whether a `CREATE` statement has work to do, and throws if its name cannot be used.
     package func needsCreation(
@@ -95,7 +72,7 @@ extension CatalogState {
         return removed
     }
 
-    private var dependents: [ObjectKey: [ObjectKey]] {
+    var dependents: [ObjectKey: [ObjectKey]] {
         var dependents: [ObjectKey: [ObjectKey]] = [:]
         for object in self.unordered {
             for key in object.requirements { dependents[key, default: []].append(object.key) }
@@ -108,7 +85,7 @@ extension CatalogState {
             + (keys.count > Self.listedLimit ? " and \(keys.count - Self.listedLimit) more" : "")
     }
 
-    private func checkLimits(_ key: ObjectKey, bytes: Int, limit: Int) throws(QueryError) {
+    func checkLimits(_ key: ObjectKey, bytes: Int, limit: Int) throws(QueryError) {
         guard (1...Self.nameBytesLimit).contains(key.name.utf8.count) else {
             throw QueryError("limit-exceeded", "a stored name must have from 1 to \(Self.nameBytesLimit) bytes")
         }
@@ -122,12 +99,31 @@ extension CatalogState {
         }
     }
 
-    private func checkRequirements(of new: StoredObject, boundIn base: CatalogState) throws(QueryError) {
-        for key in base.expansion(of: new.requirements) {
-            guard self.contains(key), self[key]?.definition == base[key]?.definition else { throw Self.outdated }
+    /// Throws if an object would be a part of a cycle, would have too many layers below it, or reads an unfinished view.
+    package func checkRequirements(of new: StoredObject) throws(QueryError) {
+        try self.checkLimits(new.key, bytes: new.definition.text.utf8.count, limit: Self.definitionBytesLimit)
+        if let path = self.path(from: new.requirements, to: new.key) {
+            let names = ([new.key] + path).map(\.name).joined(separator: " -> ")
+            throw QueryError(
+                "invalid-definition",
+                "\(new.title) would depend on itself: \(names)",
+                help: "give it another name"
+            )
         }
-        guard !Self.closure(of: new.requirements, { self[$0]?.requirements ?? [] }).contains(new.key) else {
-            throw QueryError("invalid-definition", "\(new.title) would depend on itself", help: "give it another name")
+        var future = self
+        future[new.key] = new
+        var depths: [ObjectKey: Int] = [:]
+        for object in future.ordered(
+            Self.closure(of: self.dependents(of: new.key).map(\.key) + [new.key]) { future[$0]?.requirements ?? [] }
+        ) {
+            let depth =
+                (object.requirements.compactMap { depths[$0] }.max() ?? 0) + (object.kind == .materializedView ? 1 : 0)
+            guard depth <= Self.layerLimit else {
+                let message =
+                    "\(object.title) would be built on more than \(Self.layerLimit - 1) layers of materialized views"
+                throw QueryError("limit-exceeded", message, help: "make some of them plain views")
+            }
+            depths[object.key] = depth
         }
         for case let used? in new.requirements.map({ self[$0] }) where used.kind == .materializedView {
             guard used.current != nil, used.pending?.definition.keepsColumns(of: used.definition) != false else {
@@ -136,26 +132,40 @@ extension CatalogState {
         }
     }
 
-    private func checkReplacement(of old: StoredObject, with new: StoredObject) throws(QueryError) {
+    /// Returns a shortest chain of requirements that starts with one of the keys and ends with the goal.
+    private func path(from keys: [ObjectKey], to goal: ObjectKey) -> [ObjectKey]? {
+        var (paths, seen) = (ArraySlice(keys.map { [$0] }), Set(keys))
+        while let path = paths.popFirst(), let last = path.last {
+            if last == goal { return path }
+            paths += (self[last]?.requirements ?? []).filter { seen.insert($0).inserted }.map { path + [$0] }
+        }
+        return nil
+    }
+
+    /// Returns the objects that need an object, directly or not, each after those that it needs.
+    package func dependents(of key: ObjectKey) -> [StoredObject] {
+        guard self.contains(key) else { return [] }
         let dependents = self.dependents
-        guard let direct = dependents[old.key] else { return }
-        let isMaterialized = { (key: ObjectKey) in self[key]?.kind == .materializedView }
-        let views = Self.closure(of: direct) { isMaterialized($0) ? [] : dependents[$0] ?? [] }.filter(isMaterialized)
-        guard old.kind == .materializedView || views.isEmpty else {
-            throw QueryError(
-                "dependent-objects",
-                "cannot replace \(old.title): \(self.list(views)) would keep the old definition",
-                help: "create it under a new name, and then replace the materialized view"
-            )
+        return self.ordered(Self.closure(of: dependents[key] ?? []) { dependents[$0] ?? [] })
+    }
+
+    /// Returns the objects that an object needs, directly or not, each after those that it needs.
+    package func ancestors(of object: StoredObject) -> [StoredObject] {
+        self.ordered(Self.closure(of: object.requirements) { self[$0]?.requirements ?? [] })
+    }
+
+    /// Returns the objects with the given keys, each after those among them that it needs.
+    package func ordered(_ keys: Set<ObjectKey>) -> [StoredObject] {
+        var (seen, result) = (Set<ObjectKey>(), [StoredObject]())
+        var pending: [(key: ObjectKey, isExpanded: Bool)] = keys.sorted(by: >).map { ($0, false) }
+        while let (key, isExpanded) = pending.popLast() {
+            guard let object = self[key] else { continue }
+            if isExpanded {
+                result.append(object)
+            } else if seen.insert(key).inserted {
+                pending += [(key, true)] + object.requirements.filter(keys.contains).map { ($0, false) }
+            }
         }
-        let (before, after, isFunction) = (old.definition, new.definition, old.kind == .function)
-        guard isFunction ? after.fields.map(\.type) == before.fields.map(\.type) : after.keepsColumns(of: before) else {
-            throw QueryError(
-                "dependent-objects",
-                "cannot change the \(isFunction ? "types" : "columns") of \(old.title): it is needed by "
-                    + self.list(Set(direct)),
-                help: (isFunction ? "" : "add new columns only at the end, or ") + "drop the dependent objects first"
-            )
-        }
+        return result
     }
 }

@@ -86,6 +86,21 @@ package struct CatalogState: Sendable {
             .filter { $0.namespace == .secret && !self.contains($0) }.map(\.name)
     }
 
+    /// Returns the materialized views whose rows a generation reads.
+    package func inputs(of generation: Generation) -> [StoredObject] {
+        PinnedObjects(in: Array(generation.script.utf8)).catalog.materializedViews.compactMap { self[$0.key] }
+    }
+
+    /// Returns the streaming views that a view follows, directly or not, each after those that it follows.
+    package func followedViews(of view: StoredObject) -> [StoredObject] {
+        func followed(by key: ObjectKey) -> [ObjectKey] {
+            guard let current = self[key]?.current, current.isStreaming else { return [] }
+            return self.inputs(of: current).filter { $0.current?.isStreaming == true }.map(\.key)
+        }
+        let keys = Self.closure(of: followed(by: view.key), followed)
+        return self.ancestors(of: view).filter { keys.contains($0.key) }
+    }
+
     /// Returns the parameters that supply a script's secrets.
     package func secretParameters(for script: [UInt8]) -> [String: String] {
         var parameters: [String: String] = [:]
@@ -104,6 +119,9 @@ extension CatalogState {
         guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
+        for other in self.materializedViews where other.pending?.awaited.contains(generation) == true {
+            self[other.key]?.pending?.awaited.removeAll { $0 == generation }
+        }
         return true
     }
 
@@ -124,6 +142,7 @@ extension CatalogState {
     @discardableResult package mutating func beginRefresh(of view: ObjectKey, id: String, at time: Int64) -> Bool {
         guard var next = self[view]?.current, self[view]?.pending == nil, next.id != id else { return false }
         (next.script, next.id, next.createdAt, next.notes) = (next.script.replacing(next.id, with: id), id, time, [:])
+        next.isOutdated = self[view]?.current?.isOutdated == true
         self[view]?.pending = next
         return true
     }

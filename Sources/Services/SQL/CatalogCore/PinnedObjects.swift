@@ -16,6 +16,9 @@ package struct PinnedObjects: Sendable {
     package private(set) var programLength: Int
     package var isEmpty: Bool { self.catalog.count == 0 && self.secrets.isEmpty }
 
+    /// The name of a copied object whose dependencies are those of the source's own query, with their numbers of columns.
+    package static let queryName = "(query)"
+
     /// Returns the name of the parameter that holds the value of a secret while a job runs.
     package static func parameter(_ secret: String) -> String { "secret." + secret }
 
@@ -39,8 +42,15 @@ package struct PinnedObjects: Sendable {
     }
 
     /// Returns the lines to append to a source that uses the given objects.
-    package static func lines(for keys: [ObjectKey], in catalog: CatalogState, isSQL: Bool = true) -> String {
-        catalog.expansion(of: keys).map { key in
+    package static func lines(
+        for keys: [ObjectKey],
+        in catalog: CatalogState,
+        replacing substitutes: [StoredObject] = [],
+        isSQL: Bool = true
+    ) -> String {
+        var catalog = catalog
+        for object in substitutes { catalog[object.key] = object }
+        return catalog.expansion(of: keys).map { key in
             var object = catalog[key]
             object?.current = nil
             object?.pending = nil

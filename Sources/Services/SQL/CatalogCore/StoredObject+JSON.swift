@@ -53,7 +53,7 @@ extension Definition {
         return JSONValue([
             "text": .string(self.text), "columns": .array(self.fields.map(\.json)), "inferred": inferred,
             "settings": JSONValue(strings: self.settings), "plannerGeneration": .count(self.plannerGeneration),
-            "dependencies": .array(dependencies),
+            "dependencies": .array(dependencies), "traits": self.traits?.json,
         ])
     }
 
@@ -63,6 +63,7 @@ extension Definition {
         }
         self.init(text: text, fields: fields)
         (self.settings, self.plannerGeneration) = (json.strings("settings"), json.integer("plannerGeneration") ?? 1)
+        self.traits = json[member: "traits"].map { RowTraits(json: $0) }
         for entry in json.list("dependencies") {
             guard let key = entry.string("key").flatMap({ ObjectKey(text: $0) }),
                 let count = entry.integer("columnCount"), count >= 0
@@ -77,6 +78,24 @@ extension Definition {
     }
 }
 
+extension RowTraits {
+    fileprivate var json: JSONValue {
+        JSONValue([
+            "onlyAppends": .boolean(self.onlyAppends), "key": self.key.map { .array($0.map(JSONValue.string)) },
+            "timeColumn": self.timeColumn.map(JSONValue.string), "timeShift": .integer(self.timeShift),
+            "isDerived": .boolean(self.isDerived),
+        ])
+    }
+
+    fileprivate init(json: JSONValue) {
+        self.init()
+        (self.onlyAppends, self.isDerived) = (json.flag("onlyAppends"), json.flag("isDerived"))
+        self.key = json[member: "key"]?.arrayElements?.compactMap(\.stringValue)
+        self.timeColumn = json.string("timeColumn")
+        self.timeShift = Int64(min(max(json.integer("timeShift") ?? 0, -1 << 56), 1 << 56))
+    }
+}
+
 extension Generation {
     fileprivate var json: JSONValue {
         let options = self.options
@@ -88,6 +107,7 @@ extension Generation {
             "retain": options.retainMilliseconds.map(JSONValue.integer), "maxBytes": .integer(options.maxBytes),
             "orderBy": .array(options.orderBy.map(JSONValue.string)), "allowsPartial": .boolean(options.allowsPartial),
             "allowsStale": .boolean(options.allowsStale), "parallelism": options.parallelism.map { .count($0) },
+            "allowsSkew": options.allowsSkew ? .boolean(true) : nil,
         ])
     }
 
@@ -104,7 +124,7 @@ extension Generation {
         self.options.maxBytes = amount("maxBytes") ?? self.options.maxBytes
         self.options.orderBy = json.list("orderBy").compactMap(\.stringValue)
         (self.options.allowsPartial, self.options.allowsStale) = (json.flag("allowsPartial"), json.flag("allowsStale"))
-        self.options.parallelism = json.integer("parallelism")
+        (self.options.parallelism, self.options.allowsSkew) = (json.integer("parallelism"), json.flag("allowsSkew"))
     }
 }
 

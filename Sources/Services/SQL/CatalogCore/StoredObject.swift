@@ -76,6 +76,11 @@ package struct StoredObject: Hashable, Sendable {
         return used.map(\.key) + (self.dot == nil ? [] : [ObjectKey(.schema, self.schema)])
     }
 
+    /// The pending generation, unless it only refreshes a batch view.
+    package var replacement: Generation? {
+        self.pending.flatMap { $0.isStreaming || $0.script != self.current?.script || $0.isRequested ? $0 : nil }
+    }
+
     /// The kind and the name, for messages.
     package var title: String { "the \(self.kind == .unreadable ? "object" : self.kind.rawValue) '\(self.name)'" }
 }
@@ -103,13 +108,16 @@ package struct Definition: Hashable, Sendable {
     package var plannerGeneration = 1
     package var dependencies: [Dependency] = []
 
+    /// What the stream of a materialized view guarantees, or nil for other objects and for views of earlier releases.
+    package var traits: RowTraits?
+
     package init(text: String, fields: [Field] = []) { (self.text, self.fields) = (text, fields) }
 
     /// Returns whether another definition is the same, apart from the details of types that a later release has added.
     package func isRepeated(by other: Definition) -> Bool {
         var pair = [self, other]
         for index in pair.indices {
-            pair[index].plannerGeneration = 1
+            (pair[index].plannerGeneration, pair[index].traits) = (1, nil)
             for field in pair[index].fields.indices { pair[index].fields[field].narrow = [] }
             for field in (pair[index].inferred?.fields ?? []).indices
             where pair[index].inferred?.fields[field].narrow == [.float] {
@@ -121,8 +129,32 @@ package struct Definition: Hashable, Sendable {
     }
 
     /// Returns whether the columns of another definition are the first columns of this one.
-    func keepsColumns(of other: Definition) -> Bool {
+    package func keepsColumns(of other: Definition) -> Bool {
         self.fields.starts(with: other.fields) { $0.name.lowercased() == $1.name.lowercased() && $0.type == $1.type }
+    }
+}
+
+/// The properties of a streaming view's rows on which the streams that read it may rely.
+package struct RowTraits: Hashable, Sendable {
+    package var onlyAppends = false
+
+    /// The columns of a unique key.
+    package var key: [String]?
+
+    /// The event-time column of appended rows, and the microseconds that are added to it to give their event time.
+    package var timeColumn: String?
+    package var timeShift: Int64 = 0
+
+    /// Whether the view reads only databases and other views, so that another job can compute the same rows.
+    package var isDerived = false
+
+    package init() {}
+
+    /// Returns whether rows with these traits satisfy a reader that was planned for the others.
+    package func implies(_ other: RowTraits) -> Bool {
+        (self.onlyAppends || !other.onlyAppends)
+            && other.key.map { wanted in self.key?.allSatisfy(wanted.contains) == true } != false
+            && (other.timeColumn == nil || (self.timeColumn, self.timeShift) == (other.timeColumn, other.timeShift))
     }
 }
 
@@ -157,6 +189,7 @@ package struct ViewOptions: Hashable, Sendable {
     package var orderBy: [String] = []
     package var allowsPartial = false
     package var allowsStale = false
+    package var allowsSkew = false
     package var parallelism: Int?
 
     package init() {}

@@ -42,6 +42,11 @@ final class SessionBackend: ConnectionBackend {
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }
 
+    func adopt(holdsSnapshots: Bool, hasChosenDialect: Bool) {
+        self.session.holdSnapshots(holdsSnapshots)
+        self.session.hasChosenDialect = hasChosenDialect
+    }
+
     func startStatement(_ text: [UInt8], timeoutMilliseconds: Int) {
         self.client.begin(text)
         self.control.startTimer(milliseconds: timeoutMilliseconds)

@@ -27,6 +27,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     let errors: QueryErrors
     let spill: any BatchSpillStore
     var view: ViewStage?
+    var clock = BarrierClock()
 
     /// The conversions between a dataflow's records and rows, keyed by stage index.
     var inputs: [Int: RecordColumns] = [:]
@@ -97,12 +98,14 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     }
 
     func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource {
-        try self.errors.catching { () throws(QueryError) in
-            try QuerySource(
+        try self.errors.catching { () throws(QueryError) -> any ExternalSource in
+            let edge = try self.makeEdges(from: .source(source), subtask, [channel])[0]
+            guard !self.lowered.tables[source].streaming.isView else { return ViewSignals(edge: edge) }
+            return try QuerySource(
                 self.lowered.tables[source],
                 fields: self.lowered.query.sources[source].fields,
                 isVersioned: self.lowered.stages(after: source).contains(where: \.isVersioned),
-                edge: try self.makeEdges(from: .source(source), subtask, [channel])[0],
+                edge: edge,
                 errors: self.errors
             )
         }
@@ -145,8 +148,22 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         of stage: StreamQuery.Stage,
         _ context: StreamContext
     ) throws(QueryError) -> any StreamOperator {
-        if let view, case .sink = stage.operation {
-            return try ViewOperator(view, context, spillDirectory: self.resources.spillDirectory)
+        let directory = self.resources.spillDirectory
+        if let view, case .sink = stage.operation { return try ViewOperator(view, context, spillDirectory: directory) }
+        if case .lifespan(let step) = stage.operation {
+            return try LifespanOperator(step, types: stage.types, self.clock, context, spillDirectory: directory)
+        }
+        if case .differences(let index) = stage.operation,
+            let source = self.lowered.tables[index].ownSource as? ViewSource
+        {
+            let fields = self.lowered.query.sources[index].fields.map { self.lowered.tables[index].fields[$0] }
+            return try DifferenceOperator(
+                source,
+                reading: fields,
+                isInView: self.view != nil,
+                context,
+                spillDirectory: directory
+            )
         }
         return try StreamOperators.make(stage, context)
     }

@@ -1,6 +1,8 @@
+internal import CatalogCore
 package import Columns
 internal import ConnectorKit
 internal import Engine
+internal import Expressions
 internal import FluentSyntax
 internal import JobPlan
 package import QueryExecution
@@ -28,6 +30,7 @@ struct PlannedStreamQuery: PlannedStream {
     let lowered: LoweredQuery
     private let outputs: [QueryExtension.Output]
     private let view: ViewStage?
+    private let clock = BarrierClock()
 
     init(_ draft: StreamDraft) throws(QueryError) {
         self.draft = draft
@@ -96,7 +99,9 @@ struct PlannedStreamQuery: PlannedStream {
         }
         var options = StreamPlanner.Options(stateTimeToLive: draft.stateTimeToLive, generation: generation)
         options.backfills = draft.backfills
-        options.recomputesWindows = draft.view != nil
+        (options.recomputesWindows, options.followsClock) = (
+            draft.view != nil, draft.view?.rules.contains(.followsClock) == true
+        )
         return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 
@@ -119,7 +124,8 @@ struct PlannedStreamQuery: PlannedStream {
             memory: MemoryShares(self.lowered.query, resources, lookupBytes: lookups.byteCount),
             errors: QueryErrors(render: self.draft.render),
             spill: resources.makeSpillStore(),
-            view: self.view
+            view: self.view,
+            clock: self.clock
         )
         let definition = StreamDefinition(
             external: self.lowered.graph,
@@ -155,8 +161,29 @@ struct PlannedStreamQuery: PlannedStream {
 
     var timedSources: [Int] {
         self.lowered.query.sources.indices.filter {
-            self.lowered.stages(after: $0).contains(where: \.operation.usesEventTime)
+            !self.lowered.tables[$0].streaming.isView
+                && self.lowered.stages(after: $0).contains(where: \.operation.usesEventTime)
         }
+    }
+
+    var viewTraits: RowTraits { self.view?.traits ?? RowTraits() }
+    var alarmCount: @Sendable () -> Int64 { { [clock] in clock.alarmCount } }
+    var followsClock: Bool {
+        self.lowered.query.stages.contains { if case .lifespan = $0.operation { true } else { false } }
+    }
+
+    private var steps: [StreamQuery.Step] { self.lowered.query.stages.flatMap(\.edges).flatMap(\.steps) }
+    var readsClock: Bool { self.steps.flatMap(\.expressions).contains(where: \.readsClock) }
+
+    var clockWarning: String? {
+        guard
+            self.steps.contains(where: {
+                if case .filter(let tests, _) = $0 { tests.contains(where: \.readsClock) } else { false }
+            })
+        else { return nil }
+        return
+            "its rows do not expire, because its condition on the current time is tested only when a row arrives; compare a "
+            + "column with now() plus or minus a constant, and run ALTER MATERIALIZED VIEW … REBUILD"
     }
 
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }

@@ -108,6 +108,14 @@ final class ViewManifests: Sendable {
         if let failure = generation.creationFailure?.message ?? generation.refreshFailure {
             warnings.append(HealthWarning(.failed, .problem, failure))
         }
+        if generation.isOutdated, view.replacement == nil {
+            let cause = view.failure.map { ": \($0.message)" } ?? ""
+            let text =
+                "it still follows the earlier definitions of its inputs, because its rebuild has not completed\(cause)"
+            warnings.append(
+                HealthWarning(.changedDefinitions, .problem, text + "; ALTER MATERIALIZED VIEW … REBUILD repeats it")
+            )
+        }
         if let overdue = view.overdueRefresh(now: SystemWallClock().millisecondsSince1970) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.manifest.viewInput.loss(since: generation.originalInput)
@@ -115,6 +123,26 @@ final class ViewManifests: Sendable {
             warnings.append(HealthWarning(.input, .problem, "the view was rebuilt from incomplete input: \(loss)"))
         }
         return warnings
+    }
+
+    /// Returns a warning if a batch view without a schedule was computed before the last change of a view that it reads.
+    func lag(
+        of view: StoredObject,
+        in catalog: CatalogState?,
+        _ jobs: [String: GenerationJob],
+        _ present: [ReplicaID]
+    ) -> HealthWarning? {
+        func checkpoint(of view: StoredObject) -> ViewCheckpoint? {
+            guard let last = view.current.flatMap({ jobs[$0.id]?.checkpoint }) else { return nil }
+            return (try? self.read(last, present)) ?? self.cached.withLock { $0[last.job]?.checkpoint }
+        }
+        guard let current = view.current, !current.isStreaming, current.options.refreshMilliseconds == nil,
+            let inputs = catalog?.inputs(of: current), !inputs.isEmpty, let coveredAt = checkpoint(of: view)?.coveredAt,
+            let newer = inputs.first(where: { checkpoint(of: $0)?.changedAt ?? 0 > coveredAt })
+        else { return nil }
+        let text =
+            "it is a batch view, and '\(newer.name)' has had input since its last refresh; run REFRESH MATERIALIZED VIEW"
+        return HealthWarning(.stale, .warning, text)
     }
 
     /// Describes a view, from the cache alone if `present` is empty.
@@ -139,6 +167,7 @@ final class ViewManifests: Sendable {
         // The warnings of the checkpoint are known even if no job is running.
         var stored = found?.manifest.warnings.filter(\.isPermanent) ?? []
         if stored.isEmpty, let doubt = found?.doubt { stored.append(.init(.missedChange, .problem, doubt)) }
+        if let lag = self.lag(of: view, in: catalog, jobs, present) { stored.append(lag) }
         sample.health = JobHealth(Self.warnings(of: view, in: catalog, found) + stored)
         if job?.state == .failed || view.pending?.creationFailure != nil {
             sample.state = .failed
@@ -146,7 +175,9 @@ final class ViewManifests: Sendable {
             let settled: ViewSample.State =
                 current.isStreaming ? .running : current.refreshFailure == nil ? .ready : .stale
             sample.state =
-                view.pending.map { $0.definition == current.definition ? .refreshing : .replacing } ?? settled
+                view.pending.map {
+                    ($0.definition, $0.script) == (current.definition, current.script) ? .refreshing : .replacing
+                } ?? settled
         }
         return sample
     }

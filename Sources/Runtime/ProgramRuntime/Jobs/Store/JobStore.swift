@@ -97,11 +97,18 @@ package final class StoreRelay: Sendable {
 
     var address: ParentAddress { self.listener.address }
 
-    package init(_ log: any DataLog, node: ClusterNode? = nil) throws {
+    /// Creates a relay; `serveOther` returns whether it has taken a request, which it may answer later.
+    package init(
+        _ log: any DataLog,
+        node: ClusterNode? = nil,
+        serveOther: @escaping @Sendable ([UInt8], _ respond: @escaping @Sendable ([UInt8]) -> Void) -> Bool = { _, _ in
+            false
+        }
+    ) throws {
         let entropy = SystemEntropy()
         self.listener = try ParentListener(token: JobToken(high: entropy.next(), low: entropy.next())) {
             if let node, JobsLink.isRequest($0) { return JobsLink.serve($0, on: node, respond: $1) }
-            RelayedDataLog.serve($0, from: log, respond: $1)
+            if !serveOther($0, $1) { RelayedDataLog.serve($0, from: log, respond: $1) }
         }
     }
 

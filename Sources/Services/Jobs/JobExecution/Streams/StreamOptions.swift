@@ -52,6 +52,9 @@ package struct StreamOptions: Sendable {
     /// Whether checkpointed state that no longer maps to an operator of the job may be dropped.
     package var allowsDrop = false
 
+    /// Whether a source is a materialized view, each of whose checkpoints is one transaction.
+    package var readsViews = false
+
     /// Whether the stream may deliver output that might already have been delivered.
     package var allowsDuplicates = false
 

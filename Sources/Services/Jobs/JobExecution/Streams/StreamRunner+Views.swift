@@ -36,6 +36,12 @@ package struct ViewStreamOptions: Sendable {
     let timedSources: [Int]
     let requests: CatchUpRequests
 
+    /// Returns a number that changes when the passing of time has made rows enter or leave.
+    package var alarmCount: @Sendable () -> Int64 = { 0 }
+
+    /// A reason why the rows may be wrong for as long as the view keeps its plan.
+    package var lastingWarning: String?
+
     /// Whether the freshness is below the default, so that a quick reaction matters more than the cost of idling.
     var isUrgent: Bool { self.freshness < 500 }
 
@@ -69,6 +75,7 @@ extension StreamRunner {
         )
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
+        if let text = options.lastingWarning { self.job.warnings.report(HealthWarning(.mismatch, .warning, text)) }
         for part in self.job.endpoints.sources.parts {
             part.source.capabilities.reportReplacements? { [warnings = self.job.warnings] in
                 warnings.report(missedChange: $0)
@@ -100,7 +107,7 @@ extension StreamRunner {
             return Self.tickMilliseconds
         }
         let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
-        var activity = blockCount + self.job.warnings.changeCount
+        var activity = blockCount + self.job.warnings.changeCount + options.alarmCount()
         let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.changeCount > 0
         let eventTime = self.job.counters.coverage.eventTime
         // Event time can also advance without input, and the rows that it releases then reach another stage.
@@ -138,6 +145,7 @@ extension StreamRunner {
         let wall = SystemWallClock().millisecondsSince1970
         if let time = progress.coveredAt { input.coveredAt = wall - (self.job.now - time) }
         input.token = progress.token
+        if self.view?.schedule.hasStartedChanges == true { input.changedAt = wall }
         if let change = self.job.warnings.missedChange { input.noteDoubt(change) }
         for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
             let prefix = part.name + ":"

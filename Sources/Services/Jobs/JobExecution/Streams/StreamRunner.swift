@@ -80,7 +80,7 @@ struct StreamRunner {
         if job.options.view != nil { configuration.interval = nil }
         // An unaligned checkpoint would publish the results of a part of a source transaction.
         self.transactionalGroups = job.endpoints.sources.transactionalGroups
-        if !self.transactionalGroups.isEmpty { configuration.alignmentTimeout = .max }
+        if !self.transactionalGroups.isEmpty || job.options.readsViews { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
             configuration: configuration,
             subtaskCount: (1 + job.stream.stageCount) * job.stream.parallelism,

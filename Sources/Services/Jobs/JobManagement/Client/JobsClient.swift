@@ -39,7 +39,7 @@ package struct JobsClient: Sendable {
         get async throws(ClusterError) { try await self.supports(JobCatalog.viewsVersion) }
     }
 
-    private func supports(_ version: Int) async throws(ClusterError) -> Bool {
+    func supports(_ version: Int) async throws(ClusterError) -> Bool {
         try await self.node.confirmedVersion(of: .jobs) >= version
     }
 

@@ -140,6 +140,9 @@ package final class JobManager: NodeService {
     /// The catalog if this node is its leader.
     package var ledCatalog: JobCatalog? { self.state.withLock { $0.scheduler.ledCatalog } }
 
+    /// This node's replica of the catalog, which may be behind.
+    package var replicatedCatalog: JobCatalog? { self.state.withLock { $0.scheduler.catalog } }
+
     /// The number of slots that streams other than views leave free, or nil until all nodes have reported theirs.
     package var slotsForViews: Int? {
         guard self.workers.knowsAllSlots, !self.workers.nodes.isEmpty else { return nil }

@@ -10,6 +10,8 @@ extension JobCatalog {
     package static let streamingSQLVersion = 4
     /// The version of the jobs service that reads checkpoints with shares and with splits in pieces.
     package static let sharesVersion = 7
+    /// The version of the jobs service whose views change in place, read other views and expire rows.
+    package static let layersVersion = 8
 }
 
 extension JobSubmission {
@@ -32,7 +34,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.sharesVersion,
+        version: JobCatalog.layersVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

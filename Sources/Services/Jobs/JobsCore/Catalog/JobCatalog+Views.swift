@@ -16,6 +16,9 @@ package enum ViewJobChange: Hashable, Sendable {
     case release
     /// Records that the holders of the given checkpoint have copies of it, unless there is a newer one.
     case copied(StreamCheckpoint)
+    /// Restarts a stream from its checkpoint with a script of the same meaning, which requires
+    /// ``JobCatalog/layersVersion``.
+    case rewrite(script: [UInt8], parallelism: Int?)
 
     func append(to writer: inout ByteWriter) {
         switch self {
@@ -26,7 +29,18 @@ package enum ViewJobChange: Hashable, Sendable {
         case .copied(let checkpoint):
             writer.append(3 as UInt8)
             checkpoint.append(to: &writer)
+        case .rewrite(let script, let parallelism):
+            writer.append(5 as UInt8)
+            writer.append(UInt32(clamping: parallelism ?? 0))
+            writer.append(counted: script)
         }
+    }
+
+    private static func readRewrite(from reader: inout ByteReader) -> Self? {
+        guard let count = reader.read(UInt32.self), count <= RunSettings.parallelismLimit,
+            let script = reader.readCounted(limit: JobSubmission.sourceBytesLimit)
+        else { return nil }
+        return .rewrite(script: Array(script), parallelism: count == 0 ? nil : Int(count))
     }
 
     static func read(from reader: inout ByteReader) -> Self? {
@@ -36,6 +50,7 @@ package enum ViewJobChange: Hashable, Sendable {
         case 2: .release
         case 3: StreamCheckpoint(&reader).map { .copied($0) }
         case 4: .retry
+        case 5: Self.readRewrite(from: &reader)
         default: nil
         }
     }
@@ -152,6 +167,11 @@ extension JobCatalog {
         case .retry:
             guard job.state == .failed, !job.isCancelRequested else { return .refused }
             (job.state, job.epoch) = (.submitted, index)
+        case .rewrite(let script, let parallelism):
+            guard !job.isCancelRequested else { return .refused }
+            guard job.program.source != script || job.program.settings.parallelism != parallelism else { break }
+            (job.program.source, job.program.settings.parallelism) = (script, parallelism)
+            (job.state, job.epoch, job.detail) = (.submitted, index, "")
         case .retire:
             // The rows are discarded, so the run is fenced off without a final checkpoint.
             job.isCancelRequested = true

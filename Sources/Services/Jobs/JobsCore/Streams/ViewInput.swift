@@ -48,6 +48,12 @@ package struct ViewInput: Hashable, Sendable {
         set { self.storedToken = newValue }
     }
 
+    /// The time in milliseconds since 1970 of the last checkpoint that had new input, if the job is a stream.
+    package var changedAt: Int64? {
+        get { self.history[Self.prefix + "changed"] }
+        set { self.history[Self.prefix + "changed"] = newValue }
+    }
+
     package mutating func noteDoubt(_ change: String) {
         self.doubt = self.doubt ?? String(change.prefix(Self.doubtLengthLimit))
     }

@@ -133,6 +133,9 @@ package struct ViewSchedule: Sendable {
             && self.current.activity == progress.activity
     }
 
+    /// Whether the state may have changed between the newest committed checkpoint and the last one to start.
+    package var hasStartedChanges: Bool { self.started.activity != self.committed.activity }
+
     package var interval: Int64 {
         self.isIdle ? self.idleInterval : self.isReady ? self.freshness : Self.buildingInterval
     }

@@ -20,6 +20,9 @@ package protocol ConnectionBackend: AnyObject {
     /// Makes all settings visible to queries.
     func publish(_ settings: [String: String])
     func dropTemporaryObjects()
+
+    /// Sets whether the following statements see the same snapshot of each view, and whether the user has set the dialect.
+    func adopt(holdsSnapshots: Bool, hasChosenDialect: Bool)
     func takeNotices() -> [(isWarning: Bool, message: String)]
     func sqlState(of error: QueryError) -> String
 }

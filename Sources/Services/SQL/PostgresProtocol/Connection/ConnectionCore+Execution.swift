@@ -98,6 +98,7 @@ extension ConnectionCore {
                 self.warn(.noTransaction, "this SET applies only to a transaction")
             }
             for (name, value) in assignments { try self.settings.set(name, to: value, isLocal: isLocal) }
+            self.passModes()
             return tag
         case .use(let schema): return try self.use(schema)
         case .resetAll:

@@ -39,6 +39,13 @@ extension ConnectionCore {
         if self.transaction.status != .idle { self.warn(.activeTransaction, "a transaction is already in progress") }
         for (name, value) in modes { try self.settings.set(name, to: value, isLocal: true) }
         self.transaction.status = .active
+        self.passModes()
+    }
+
+    /// Tells the engine about the settings that it cannot derive from their values.
+    func passModes() {
+        let holds = self.transaction.status != .idle && self.settings["transaction_isolation"] == "repeatable read"
+        self.backend.adopt(holdsSnapshots: holds, hasChosenDialect: self.settings.hasChosenDialect)
     }
 
     /// Runs `COMMIT` or `ROLLBACK`, and returns the one that took effect.
@@ -48,9 +55,9 @@ extension ConnectionCore {
             self.warn(.noTransaction, "no transaction is in progress")
         }
         let commits = commits && self.transaction.status != .failed
-        let access = self.settings["transaction_read_only"]
+        let modes = ["transaction_read_only", "transaction_isolation"].map { ($0, self.settings[$0]) }
         self.endTransaction(commits: commits)
-        if chains { try self.begin([("transaction_read_only", access)]) }
+        if chains { try self.begin(modes) }
         return commits ? "COMMIT" : "ROLLBACK"
     }
 
@@ -60,6 +67,7 @@ extension ConnectionCore {
         for entry in self.portals { entry.portal.depth = nil }
         self.settings.endTransaction(commits: commits)
         self.transaction = Transaction()
+        self.passModes()
     }
 
     func addSavepoint(_ name: String) throws(QueryError) {

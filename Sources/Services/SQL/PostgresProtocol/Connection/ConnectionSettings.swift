@@ -32,9 +32,10 @@ struct ConnectionSettings {
     private var committed: [String: String]?
     private var reported: [String: String] = [:]
     private var needsReport = true
+    private let logsInWithDialect: Bool
 
     init(_ backend: any ConnectionBackend, login: LoginExchange, isSuperuser: Bool) throws(QueryError) {
-        self.backend = backend
+        (self.backend, self.logsInWithDialect) = (backend, login.parameters.contains { $0.0.lowercased() == "dialect" })
         self.defaults["session_authorization"] = login.user
         self.defaults["is_superuser"] = isSuperuser ? "on" : "off"
         try backend.set("dialect", to: "postgres")
@@ -55,6 +56,9 @@ struct ConnectionSettings {
     }
 
     subscript(name: String) -> String? { self.all[name] }
+
+    /// Whether the client has set the dialect, at its login or later.
+    var hasChosenDialect: Bool { self.logsInWithDialect || self.values.current["dialect"] != nil }
 
     /// Changes a setting, or resets it if `value` is nil.
     mutating func set(_ name: String, to value: String?, isLocal: Bool) throws(QueryError) {
@@ -105,6 +109,8 @@ struct ConnectionSettings {
         var all = self.defaults.merging(self.values.current) { $1 }
         all["transaction_read_only"] =
             self.values.current["transaction_read_only"] ?? all["default_transaction_read_only"]
+        all["transaction_isolation"] =
+            self.values.current["transaction_isolation"] ?? all["default_transaction_isolation"]
         for name in SettingDefinition.engineNames where all[name] != self.all[name] {
             // The engine has accepted this value before.
             try? self.backend.set(name.lowercased(), to: all[name] ?? "")

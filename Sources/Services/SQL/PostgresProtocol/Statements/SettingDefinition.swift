@@ -36,7 +36,7 @@ struct SettingDefinition: Sendable {
 
     private static let unreported = [
         Self("dialect", "postgres", .engine), Self("disabled_optimisations", "", .engine),
-        Self("allow_stale", "off", .engine),
+        Self("allow_stale", "off", .engine), Self("dry_run", "off", .engine),
         Self("mode", "auto", .engine), Self("recursion_limit", "\(SQLLimits.iterations)", .engine),
         Self("search_path", "\"$user\", public", .engine), Self("state_ttl", "0", .engine),
         Self("statement_timeout", "0", .duration), Self("idle_session_timeout", "0", .duration),
@@ -115,8 +115,9 @@ struct SettingDefinition: Sendable {
             return "ISO, \(try DateOrder(style: value, current: order).rawValue)"
         case .isolation:
             if text == "read committed" || text == "read uncommitted" { return self.standard }
-            if text == "repeatable read" || text == "serializable" {
-                throw self.unsupported(value, "use READ COMMITTED, and read values that must agree in one statement")
+            if text == "repeatable read" { return text }
+            if text == "serializable" {
+                throw self.unsupported(value, "use REPEATABLE READ, and keep values that must agree in one view")
             }
         case .choice(let others):
             let word = Self.flag(text) == true ? "on" : text

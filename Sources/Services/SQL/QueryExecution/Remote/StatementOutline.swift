@@ -47,6 +47,10 @@ package struct StatementOutline {
     private var operands: [String] { self.words.dropFirst().map(\.text).filter { !Self.modifiers.contains($0) } }
 
     private var target: String { self.operands.dropFirst().first ?? "" }
+    var createdTable: String? {
+        self.verb == "create" && self.operands.first == "table"
+            ? self.target.split(separator: ".").last.map(String.init) : nil
+    }
     private var isSetting: Bool { ["set", "reset", "use"].contains(self.verb) }
     private var fillsTable: Bool { self.operands.first == "table" && self.operands.contains("as") }
 
@@ -70,7 +74,7 @@ package struct StatementOutline {
 
     /// Whether the statement concerns a kind of object that only the stored catalog has.
     package var needsStoredCatalog: Bool {
-        self.verb == "subscribe"
+        self.verb == "subscribe" || self.verb == "alter" && self.operands.first == "table"
             || ["create", "drop", "alter", "refresh", "show"].contains(self.verb)
                 && ["materialized", "secret", "secrets", "create"].contains(self.operands.first)
     }
@@ -104,5 +108,11 @@ extension QueryText {
     /// Renders an error that a node has reported for this text.
     package func remoteFailure(_ error: QueryError, at offset: Int, isRefusal: Bool) -> QueryFailure {
         self.failure(error, at: offset, isRefusal: isRefusal)
+    }
+}
+
+extension QueryFailure {
+    package init(withoutPlace message: String) {
+        self.init(text: "error: " + message, diagnostic: nil, isRefusal: false)
     }
 }

@@ -42,6 +42,9 @@ struct JobDraft {
     /// Whether a later statement waits for the output of this job.
     var hasDependants = false
 
+    /// Whether a statement reads a materialized view as a stream.
+    var followsViews = false
+
     var targets: [WriteTarget] { self.members.compactMap(\.target) }
 
     /// Adds a statement to the job if it contains a query.

@@ -42,6 +42,15 @@ package struct QueryOptions: Sendable {
     /// A function that loads the rows of a materialized view for a job, or nil if the job cannot read such views.
     package var viewTables: (@Sendable (StoredObject) throws(QueryError) -> any Table)?
 
+    /// A function that follows a materialized view for a stream, or nil if streams cannot run with such views.
+    package var viewFeeds: (@Sendable (StoredObject) throws(QueryError) -> any ViewFeed)?
+
+    /// The files that replace the sources of the tables with these lower-case names.
+    package var fixtures: [String: String] = [:]
+
+    /// The value of `now()` in microseconds if it is fixed, so that two plans can be compared.
+    var nowMicroseconds: Int64?
+
     package init() {}
 
     /// The options under which batch jobs run.

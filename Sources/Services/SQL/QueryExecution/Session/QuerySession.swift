@@ -20,6 +20,12 @@ package final class QuerySession {
 
     var catalog = Catalog()
     var server: ServerCatalog?
+
+    /// Whether the user has set the dialect, which otherwise yields to that of a definition that is repeated.
+    package var hasChosenDialect = false
+
+    /// The secrets that a file of definitions has created without a server, by the names of their parameters.
+    var localSecrets: [String: String] = [:]
     var settings = QuerySettings()
     var schemas = ProvidedSchemas()
     let zones = ZoneStore()
@@ -86,6 +92,7 @@ package final class QuerySession {
         let (outcome, findings) = self.perform(source, output: nil, cancellation) {
             run,
             statements throws(QueryError) in
+            if self.server == nil, statements.contains(where: \.needsStoredCatalog) { self.attachEmptyCatalog() }
             let search = UncheckedStreamSearch(run: run)
             defer {
                 if cancellation.isCancelled { run.progress.findings.mayHaveUncheckedStream = search.hasUnboundedInput }
@@ -156,8 +163,6 @@ package struct QueryFindings: Sendable {
     package internal(set) var plans: [ExplainedJob] = []
     package internal(set) var streams: [ExplainedStream] = []
 
-    /// The columns of the materialized view that the statements maintain, if any.
-    var viewFields: [Field]?
     /// The warnings of the binder, and those about stream state that can grow without bound.
     package internal(set) var streamWarnings: [Diagnostic] = []
 }

@@ -26,6 +26,11 @@ final class StatementBinder: StatementComponent {
         (self.progress.offset, self.progress.isValidating) = (offset, true)
         resolver.draft = (isDeferred ? resolver.deferred : nil) ?? JobDraft()
         resolver.draft.settings = self.session.settings
+        if let now = self.options.nowMicroseconds { resolver.draft.nowMicroseconds = now }
+        // A connection cannot wait for a stream to end, so its queries read the present rows of each table.
+        if self.session.server != nil, statement.isQuery, self.session.settings.mode == .auto {
+            resolver.draft.settings.mode = .batch
+        }
         let identifiers = resolver.draft.identifiers
         identifiers.storedGeneration = resolver.storedGeneration
         _ = identifiers.usesGeneration(self.session.neededGeneration)

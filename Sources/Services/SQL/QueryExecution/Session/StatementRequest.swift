@@ -115,4 +115,8 @@ final class StatementProgress {
     var textRows: [[String]] = []
     var writtenRows: Int64 = 0
     var findings = QueryFindings()
+
+    /// The query of a materialized view that has been checked, and its plan if it is a stream.
+    var viewDraft: JobDraft?
+    var plannedStream: (any PlannedStream)?
 }

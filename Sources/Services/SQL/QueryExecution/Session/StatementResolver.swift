@@ -5,6 +5,7 @@ internal import CoreTypes
 internal import FluentSyntax
 internal import JobExecution
 internal import Platform
+internal import QueryPlan
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
@@ -22,6 +23,8 @@ final class StatementResolver: StatementComponent, TableResolver {
     let request: StatementRequest
     let progress = StatementProgress()
     private(set) var scope: StoredScope?
+    private var viewTables: [ObjectKey: any Table] = [:]
+    private var followedViews: [ObjectKey: StreamInputTable] = [:]
     private var askedSchemas: Set<TableReference> = []
 
     /// The job that receives the statement currently being bound.
@@ -44,10 +47,24 @@ final class StatementResolver: StatementComponent, TableResolver {
     init(_ request: StatementRequest) {
         self.request = request
         guard self.session.server == nil, let scope = StoredScope(pinnedIn: self.text.source.bytes) else { return }
-        scope.viewTable = self.options.viewTables
+        scope.viewTable = { [unowned self] view throws(QueryError) in try self.table(ofView: view) }
         self.scope = scope
         let known = self.session.catalog.environment.schemas
         self.session.catalog.environment.schemas += scope.schemas.filter { !known.contains($0) }
+    }
+
+    /// Returns a materialized view as a job reads it, which is as a stream unless the job is a batch.
+    private func table(ofView view: StoredObject) throws(QueryError) -> (any Table)? {
+        guard self.draft.settings.mode != .batch, self.text.view?.rules.contains(.followsViews) != false else {
+            if self.viewTables[view.key] == nil { self.viewTables[view.key] = try self.options.viewTables?(view) }
+            return self.viewTables[view.key]
+        }
+        if self.followedViews[view.key] == nil {
+            let feed = try self.options.viewFeeds?(view)
+            self.followedViews[view.key] = StreamInputTable(view: view, feed: feed, self.streamFormats)
+        }
+        self.draft.followsViews = true
+        return self.followedViews[view.key]
     }
 
     var stored: (any StoredObjects)? { self.scope }
@@ -60,7 +77,7 @@ final class StatementResolver: StatementComponent, TableResolver {
             catalog: self.session.catalog,
             resolver: self,
             identifiers: draft.identifiers,
-            parameters: self.options.parameters,
+            parameters: self.options.parameters.merging(self.session.localSecrets) { given, _ in given },
             nowMicroseconds: draft.nowMicroseconds
         )
         context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
@@ -73,11 +90,18 @@ final class StatementResolver: StatementComponent, TableResolver {
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
         let described = self.session.statements.snapshots
-        scope.viewTable = { [settings = self.session.settings] view throws(QueryError) in
-            if let table = described.first(where: { $0.summary == view.name }) { return table }
-            return try server.views.table(of: settings.applied(to: view), cancellation: cancellation) {
-                observer.log(.warning, $0)
-            }
+        scope.viewTable = { [session = self.session, unowned scope] view throws(QueryError) in
+            if let table = scope.tables[view.key.name] ?? session.statements.heldViews?[view.oid] { return table }
+            // A definition needs only the columns.
+            if scope.isDefining { return MemoryTable(view.name, view.definition.fields, []) }
+            let table =
+                if let known = described.first(where: { $0.summary == view.name }) { known } else {
+                    try server.views.table(of: session.settings.applied(to: view), cancellation: cancellation) {
+                        observer.log(.warning, $0)
+                    }
+                }
+            session.statements.heldViews?[view.oid] = table
+            return table
         }
         self.scope = scope
         self.session.catalog.environment.schemas = state.schemas + [StoredScope.systemSchema]
@@ -104,6 +128,13 @@ final class StatementResolver: StatementComponent, TableResolver {
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         guard !self.cancellation.isCancelled else { throw .cancelled }
         try self.checkAccess(to: reference)
+        guard self.session.statements.heldViews == nil else {
+            throw QueryError(
+                "unsupported",
+                "a REPEATABLE READ transaction cannot read '\(reference.tableName ?? reference.paths.first ?? "")', because Weir keeps no snapshot of it",
+                help: "read it in a materialized view, or use READ COMMITTED"
+            )
+        }
         let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
         guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
             throw Self.dependency
@@ -113,11 +144,15 @@ final class StatementResolver: StatementComponent, TableResolver {
         if self.output == nil, let patterns = reference.filePatterns { self.progress.findings.inputs.append(patterns) }
         do throws(QueryError) {
             var description: [UInt8] = []
-            var table = try self.draft.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
+            func open(_ reference: TableReference) throws(QueryError) -> any Table {
                 let opened = try self.formats.open(reference)
                 description = opened.description
                 return JSONColumnsTable.wrapping(opened.table, generation: self.storedGeneration)
             }
+            var table =
+                if let present = try self.presentRows(of: reference) { present } else {
+                    try self.draft.settings.table(reference, self.streamFormats, opening: open)
+                }
             // These jobs run in one process, so no worker has to open the same snapshot.
             if self.draft.settings.mode == .batch, self.session.server != nil || self.text.view != nil {
                 table = try (table as? StreamInputTable)?.openCurrentRows() ?? table
@@ -129,6 +164,25 @@ final class StatementResolver: StatementComponent, TableResolver {
             self.progress.isValidating =
                 error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
             throw self.scope?.masking(error) ?? error
+        }
+    }
+
+    /// Returns the present rows of followed files if a connection's batch query reads them, and otherwise nil.
+    private func presentRows(of reference: TableReference) throws(QueryError) -> (any Table)? {
+        guard self.draft.settings.mode == .batch, self.session.server != nil,
+            let files = try self.streamFormats.presentFiles(of: reference)
+        else { return nil }
+        do {
+            let table = try self.formats.open(files).table
+            _ = try table.splits(for: ScanRequest(columns: []))
+            return FinishedLinesTable(table)
+        } catch {
+            // A batch query needs at least one file, whereas a followed table may still wait for its first.
+            guard ["no file matches", "contains no files"].contains(where: error.message.contains) else { throw error }
+            let table = try self.streamFormats.table(reference, opening: self.formats.table)
+            let source = try? table.makeSource(table.sourceSettings, fields: [], connectors: self.session.connectors)
+            guard (try? (source as? any StreamSource)?.discoverSplits()) != nil else { throw error }
+            return MemoryTable(table.summary, table.fields, [])
         }
     }
 

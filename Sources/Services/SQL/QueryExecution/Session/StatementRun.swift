@@ -53,6 +53,7 @@ final class StatementRun: StatementComponent {
     func execute(_ statements: [Statement], combinesWrites: Bool) throws(QueryError) {
         for statement in statements {
             guard !self.cancellation.isCancelled else { throw .cancelled }
+            guard let statement = try LocalDefinitions(resolver: self.resolver).runnable(statement) else { continue }
             let writes = self.writesFiles(statement)
             if try self.ledger.skipIfFinished(statement, writes: writes, after: self.deferred, self.runDeferred) {
                 continue
@@ -153,7 +154,8 @@ final class StatementRun: StatementComponent {
         case .showTables: try self.results.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
         case .set(Dialect.setting, let value):
             self.progress.isValidating = true
-            self.session.catalog.dialect = try Dialect(named: value)
+            (self.session.catalog.dialect, self.session.hasChosenDialect) = (try Dialect(named: value), true)
+        case .set(DryRun.setting, let value): try self.session.setDryRun(value)
         case .set(let name, let value): try self.set(name, to: value)
         case .nothing: break
         case .explain(let inner, let isAnalysed):

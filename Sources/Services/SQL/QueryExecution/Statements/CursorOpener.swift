@@ -24,6 +24,7 @@ struct CursorOpener: StatementComponent {
         guard let syntax = statement.syntax == nil ? try describer.onlyStatement() : statement.syntax else {
             return StatementResult([])
         }
+        try self.session.checkDryRun(allows: syntax)
         guard syntax.isQuery else { return try self.perform(statement, syntax, values) }
         var draft: JobDraft
         if let latest, latest.statement === statement, .now < latest.expiry {

@@ -30,6 +30,9 @@ struct StatementCache {
     ///
     /// An immediate execution reads them, so that the replacement of a view cannot change its columns in between.
     var snapshots: [any Table] = []
+
+    /// The rows of each view that the transaction has read, by OID, or nil unless its reads must be repeatable.
+    var heldViews: [Int: any Table]?
 }
 
 /// The interface for clients that describe a statement, run it with parameters, and read its rows as columns.
@@ -96,7 +99,14 @@ extension QuerySession {
     /// Makes the next statement read the newest snapshots, which is necessary before waiting for the client.
     package func releaseSnapshots() { self.statements.snapshots.removeAll(keepingCapacity: true) }
 
+    /// Starts or ends a transaction in which every statement sees the same snapshot of each view.
+    package func holdSnapshots(_ holds: Bool) {
+        guard holds != (self.statements.heldViews != nil) else { return }
+        (self.statements.heldViews, self.statements.latest) = (holds ? [:] : nil, nil)
+    }
+
     private func cachedLookup(_ text: QueryText, _ types: [SQLType?]) throws(QueryError) -> PreparedStatement? {
+        guard self.statements.heldViews == nil else { return nil }
         for known in self.statements.lookups.reversed() where known.declaredTypes == types {
             guard let plan = known.lookup?.plan, let literals = plan.literals(in: text.source.bytes),
                 try plan.version == self.planVersion(), let snapshot = try? plan.current()
@@ -122,7 +132,8 @@ extension QuerySession {
     ) throws(QueryError) -> StatementResult {
         let values = try self.values(parameters, for: statement)
         defer { self.releaseSnapshots() }
-        if let (plan, literals) = statement.lookup, try plan.version == self.planVersion(),
+        if let (plan, literals) = statement.lookup, self.statements.heldViews == nil,
+            try plan.version == self.planVersion(),
             let rows = try plan.rows(parameters: values, literals: literals)
         {
             return StatementResult(statement.fields ?? [], trimming: statement.trimmedColumns, batches: [rows])

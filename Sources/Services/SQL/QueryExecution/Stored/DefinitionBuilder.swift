@@ -13,13 +13,19 @@ struct DefinitionBuilder: StatementComponent {
     let server: ServerCatalog
     var request: StatementRequest { self.resolver.request }
 
-    /// The number of times that a definition is bound while other statements change its inputs.
-    private static let bindingLimit = 3
-
     /// The maximum number of columns that PostgreSQL's clients accept.
     private static let columnLimit = 1_664
 
+    /// A definition that has been bound, with the means to write its script if it is a materialized view.
+    struct Bound {
+        var object: StoredObject
+        var builder: GenerationBuilder?
+    }
+
     func create(_ statement: Statement) throws(QueryError) {
+        if let substituted = try statement.substituting(self.options.parameters) {
+            return try statement.relocating { () throws(QueryError) in try self.create(substituted) }
+        }
         if case .createTable(let creation, let table) = statement.kind, table.options == nil {
             throw QueryError(
                 "unsupported",
@@ -34,7 +40,11 @@ struct DefinitionBuilder: StatementComponent {
         switch statement.kind {
         case .stored(.createSecret(let creation, let value)):
             try self.server.store.update { state throws(QueryError) in
+                let old = state.secret(named: creation.name.key)
                 try state.createSecret(creation.name.key, value: value, creation.mode)
+                let outcome: DryRun.Outcome =
+                    old == nil ? .created : old == state.secret(named: creation.name.key) ? .unchanged : .altered
+                self.server.dryRun?.record(outcome, of: creation.name.key, kind: "secret")
             }
         case .createSchema(let name, let isOptional):
             if isOptional, CatalogEnvironment.isDefault(name.key) { return }
@@ -55,38 +65,43 @@ struct DefinitionBuilder: StatementComponent {
         _ mode: CreationMode,
         _ statement: Statement
     ) throws(QueryError) {
-        for attempt in 1...Self.bindingLimit {
-            let scope = self.resolver.use(try self.server.store.latest(), of: self.server)
-            (scope.isDefining, self.resolver.draft) = (true, JobDraft())
-            var (object, state) = (try self.newObject(kind, name, statement), scope.catalog)
-            do throws(QueryError) {
-                if try state.needsCreation(kind, object.key, mode, text: object.definition.text) {
-                    try self.session.time.at(self.resolver.draft.nowMicroseconds).apply { () throws(QueryError) in
-                        try self.resolve(&object, statement, scope)
-                    }
-                    guard !self.cancellation.isCancelled else { throw .cancelled }
-                    state = try self.server.store.update { state throws(QueryError) in
-                        try state.create(object, mode, boundIn: scope.catalog)
-                    }
-                }
-            } catch {
-                if error == CatalogState.outdated, attempt < Self.bindingLimit { continue }
-                throw error
+        let dialect = self.session.catalog.dialect
+        defer { self.session.catalog.dialect = dialect }
+        try Deployer(builder: self).deploy(repairs: mode == .replace, replaces: mode == .replace) {
+            base throws(QueryError) in
+            self.resolver.use(base, of: self.server)
+            var object = try self.newObject(kind, name, statement)
+            guard try base.needsCreation(kind, object.key, mode, text: object.definition.text) else {
+                return (object.key, nil)
             }
-            if mode == .replace, let view = state[object.key], view.current != nil, view.pending == nil {
-                return try self.server.views.rebuildIfFailed(view, cancellation: self.cancellation, warn: self.notify)
+            let old = base[object.key].map { $0.pending?.definition ?? $0.definition }
+            if !self.session.hasChosenDialect, let stored = old?.settings[Dialect.setting] {
+                (self.session.catalog.dialect, object.definition.settings[Dialect.setting]) = (
+                    try Dialect(named: stored), stored
+                )
             }
-            // A refresh that is under way is not the work of this statement.
-            guard kind == .materializedView, let view = state[object.key], let pending = view.pending,
-                view.current == nil || mode == .replace && view.definition != pending.definition
-            else { return }
-            return try self.server.views.wait(
-                for: pending.id,
-                of: view,
-                cancellation: self.cancellation,
-                warn: self.notify
-            )
+            return (object.key, try self.bind(object, statement, in: base))
         }
+    }
+
+    /// Binds a definition, in which only the given objects are visible if there is a list of them.
+    ///
+    /// If `keepsSchema` is true, a table keeps the columns that were inferred for it.
+    func bind(
+        _ object: StoredObject,
+        _ statement: Statement,
+        in state: CatalogState,
+        seeing visible: [Definition.Dependency]? = nil,
+        keepsSchema: Bool = false
+    ) throws(QueryError) -> Bound {
+        let scope = self.resolver.use(state, of: self.server)
+        (scope.isDefining, scope.outermost, self.resolver.draft) = (true, visible, JobDraft())
+        var bound = Bound(object: object)
+        if !keepsSchema { bound.object.definition.inferred = nil }
+        try self.session.time.at(self.resolver.draft.nowMicroseconds).apply { () throws(QueryError) in
+            bound.builder = try self.resolve(&bound.object, statement, scope)
+        }
+        return bound
     }
 
     /// Returns an object with its name, text and settings.
@@ -113,11 +128,6 @@ struct DefinitionBuilder: StatementComponent {
             full = "\(schema).\(full)"
         }
         let bytes = Array(statement.source[body])
-        if let range = MentionedNames(in: bytes).parameter {
-            let place = body.lowerBound + range.lowerBound - 1..<body.lowerBound + range.upperBound
-            let message = "a stored definition cannot have parameters"
-            throw QueryError("invalid-definition", message, help: "write the value itself", at: place)
-        }
         // Without OR REPLACE and IF NOT EXISTS, repetitions of a definition have the same text.
         let head = MentionedNames(in: Array(statement.source[statement.range.lowerBound..<body.lowerBound]))
         let keywords = (head.words.contains("recursive") ? "RECURSIVE " : "") + kind.rawValue.uppercased()
@@ -130,8 +140,11 @@ struct DefinitionBuilder: StatementComponent {
     }
 
     /// Binds a definition, and records its columns and dependencies.
-    private func resolve(_ object: inout StoredObject, _ statement: Statement, _ scope: StoredScope) throws(QueryError)
-    {
+    private func resolve(
+        _ object: inout StoredObject,
+        _ statement: Statement,
+        _ scope: StoredScope
+    ) throws(QueryError) -> GenerationBuilder? {
         var context = self.resolver.makeContext(for: self.resolver.draft)
         context.parameters = [:]
         context.listStored = { self.server.listing(of: scope.catalog) }
@@ -143,17 +156,17 @@ struct DefinitionBuilder: StatementComponent {
         switch statement.kind {
         case .createTable(_, let syntax):
             context.catalog.remove(object.name)
-            guard case .createTable(let table, _) = try context.bind(statement) else { return }
+            guard case .createTable(let table, _) = try context.bind(statement) else { return nil }
             try self.resolve(table, isDeclared: !syntax.columns.isEmpty, in: &object.definition)
         case .createView:
             try SQLParser.refuseHints(in: statement.source)
             object.definition.fields = try context.fields(ofView: statement, named: object.name)
         case .createFunction:
             context.catalog.functions = [:]
-            guard case .createFunction(let function, let range) = try context.bind(statement) else { return }
+            guard case .createFunction(let function, let range) = try context.bind(statement) else { return nil }
             _ = try UserFunction(compiling: function, at: range)
             object.definition.fields = function.parameters + [Field("result", function.type)]
-            return
+            return nil
         case .stored(.createView(_, let columns, _, let query)):
             let bound = try TimeContext.inDefinition { () throws(QueryError) in try context.bind(query) }
             object.definition.fields = try Self.renamed(bound.query?.fields ?? [], to: columns)
@@ -161,7 +174,7 @@ struct DefinitionBuilder: StatementComponent {
             {
                 object.definition.fields[index].narrow = context.record.marks[index].map { [$0] } ?? []
             }
-        default: return
+        default: return nil
         }
         try Self.check(object.definition.fields)
         if object.kind != .table, let warning = self.session.time.definitionWarning { context.warn?(warning) }
@@ -171,14 +184,17 @@ struct DefinitionBuilder: StatementComponent {
         if let old = scope.catalog[object.key]?.definition, old.isRepeated(by: object.definition) {
             object.definition = old
         }
-        guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return }
-        let builder = GenerationBuilder(
+        guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return nil }
+        return GenerationBuilder(
             request: self.request,
             draft: self.resolver.draft,
             context: context,
-            scope: scope
+            scope: scope,
+            view: object,
+            query: query,
+            written: options,
+            supportsRules: try self.server.views.supportsLayers()
         )
-        object.pending = try builder.generation(of: object, query, options: options)
     }
 
     private func resolve(_ table: TableDefinition, isDeclared: Bool, in definition: inout Definition) throws(QueryError)
@@ -188,7 +204,9 @@ struct DefinitionBuilder: StatementComponent {
         // This checks the names of the connector and its options, and contacts nothing.
         _ = try self.streamFormats.isStreamOnly(reference)
         var fields = table.fields
-        if !isDeclared, reference.fields == nil || reference.hasInferredFields {
+        if !isDeclared, let known = definition.inferred {
+            fields = known.fields
+        } else if !isDeclared, reference.fields == nil || reference.hasInferredFields {
             (reference.fields, reference.primaryKey, reference.watermark) = (nil, [], nil)
             definition.inferred = try self.resolver.schema(of: reference, isWritten: false)
             if definition.inferred == nil {

@@ -15,9 +15,23 @@ struct GenerationBuilder: StatementComponent {
     let draft: JobDraft
     let context: BindingContext
     let scope: StoredScope
+    let view: StoredObject
+    let query: Statement
+    let written: [OptionSyntax]
+
+    /// Whether all nodes can run a script that has rules.
+    let supportsRules: Bool
+
+    /// A generation with its plan, and the warnings for the statement that stores it.
+    struct Candidate {
+        var generation: Generation
+        let plan: PlannedView
+        var warnings: [String] = []
+    }
 
     private static let viewOptions = [
-        "allow_partial", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh", "retain",
+        "allow_partial", "allow_skew", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh",
+        "retain",
     ]
 
     /// The errors for operations that a query over the view can perform, but a stream cannot.
@@ -31,100 +45,134 @@ struct GenerationBuilder: StatementComponent {
     /// The intervals in milliseconds at which a batch view can be refreshed.
     private static let refreshIntervals: ClosedRange<Int64> = 1_000...366 * 86_400_000
 
-    /// Writes and plans the script of a view.
-    func generation(
-        of view: StoredObject,
-        _ query: Statement,
-        options written: [OptionSyntax]
-    ) throws(QueryError) -> Generation {
-        let (definition, entropy) = (view.definition, SystemEntropy())
-        let (job, options) = try Self.options(written, values: self.context.values(of: written), of: view)
-        try self.checkInputs(isBatch: job.isBatch)
+    /// Returns the generation that has the newest rules with which the query can be planned.
+    func candidate() throws(QueryError) -> Candidate {
+        guard self.supportsRules, !(try self.options().job.isBatch) else { return try self.candidate(with: []) }
+        let views = self.scope.tables.keys.compactMap { self.scope.catalog[.relation($0)] }
+        let follows =
+            self.draft.isEndless || self.draft.inputs.isEmpty || views.contains { $0.current?.isStreaming == true }
+        let streamed: ViewJob.Rules = follows && !views.isEmpty ? .followsViews : []
+        if self.mentionsClock, let timed = try? self.candidate(with: streamed.union(.followsClock)),
+            timed.plan.stream?.followsClock == true
+        {
+            return timed
+        }
+        do { return try self.candidate(with: streamed) } catch {
+            guard !streamed.isEmpty, !self.draft.isEndless, error.cause == .query else { throw error }
+            var batch = try self.candidate(with: [])
+            batch.warnings = [
+                "the view is a batch view, because it cannot follow its input: \(error.message); \(error.help)"
+            ]
+            return batch
+        }
+    }
+
+    /// Writes and plans the script of the view with the given rules.
+    func candidate(with rules: ViewJob.Rules) throws(QueryError) -> Candidate {
+        var (job, options) = try self.options()
+        job.rules = job.isBatch ? [] : rules
+        try self.checkInputs(job)
+        let (head, entropy) = (self.head(job), SystemEntropy())
+        let script =
+            head + String(decoding: self.query.source[self.query.rangeWithHint], as: UTF8.self) + "\n;"
+            + (try self.pinnedLines(expands: job.rules.contains(.followsViews) && !options.allowsSkew))
+        guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
+            let limit = JobSubmission.sourceBytesLimit >> 20
+            throw QueryError("limit-exceeded", "the view and the definitions that it uses exceed \(limit) MiB")
+        }
+        let plan: PlannedView
+        do { plan = try self.plan(script) } catch { throw self.explaining(error, of: job, offset: head.utf8.count) }
+        var definition = self.view.definition
+        definition.traits = self.supportsRules ? plan.stream?.viewTraits : nil
+        let logs = try plan.draft.inputs.map { input throws(QueryError) in
+            try self.streamFormats.transactionLog(of: input.reference)
+        }
+        definition.traits?.isDerived = !logs.contains(nil) && plan.stream?.clockWarning == nil
+        let id = entropy.next().hexadecimal(digitCount: 16) + entropy.next().hexadecimal(digitCount: 16)
+        var generation = Generation(id: id, script: script, definition: definition)
+        (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
+        generation.isStreaming = plan.stream != nil
+        return Candidate(generation: generation, plan: plan, warnings: self.warnings(about: plan, options))
+    }
+
+    func plan(_ script: String) throws(QueryError) -> PlannedView {
+        try PlannedView(script, secrets: self.scope.catalog, now: self.context.nowMicroseconds, like: self.request)
+    }
+
+    private func head(_ job: ViewJob) -> String {
         var head = job.header + "SET dialect = '\(self.context.catalog.dialect.rawValue)';\n"
         if let zone = self.session.settings.zone { head += "SET timezone = '\(zone)';\n" }
         if case let limit = self.context.catalog.environment.recursionLimit, limit != SQLLimits.iterations {
             head += "SET recursion_limit = \(limit);\n"
         }
-        let path = definition.searchPath.map { "\"\($0.replacing("\"", with: "\"\""))\"" }
-        if !path.isEmpty { head += "SET search_path = \(path.joined(separator: ", "));\n" }
-        let script =
-            head + String(decoding: query.source[query.rangeWithHint], as: UTF8.self) + "\n;"
-            + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: self.scope.catalog)
-        guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
-            let limit = JobSubmission.sourceBytesLimit >> 20
-            throw QueryError("limit-exceeded", "the view and the definitions that it uses exceed \(limit) MiB")
-        }
-        let id = entropy.next().hexadecimal(digitCount: 16) + entropy.next().hexadecimal(digitCount: 16)
-        var generation = Generation(id: id, script: script, definition: definition)
-        (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
-        do { generation.isStreaming = try self.plan(script: Array(script.utf8)) } catch {
-            var error = self.scope.masking(error)
-            if !job.isBatch, self.draft.isEndless,
-                Self.streamRefusals.contains(error.code)
-            {
-                error.help += "; alternatively, compute this part in a plain view that reads the materialized view"
-            }
-            let shift = query.range.lowerBound - head.utf8.count
-            error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: query.range) }
-            throw error
-        }
-        self.explainLimits(of: generation, query)
-        return generation
+        let path = self.view.definition.searchPath.map(\.asQuotedName)
+        return path.isEmpty ? head : head + "SET search_path = \(path.joined(separator: ", "));\n"
     }
 
-    /// Warns about the parts of a view that its author may expect to stay current, but that do not.
-    private func explainLimits(of generation: Generation, _ query: Statement) {
-        if query.hasIgnoredOrder {
-            self.notify("ORDER BY without LIMIT has no effect in a materialized view; sort in the queries that read it")
+    private func pinnedLines(expands: Bool) throws(QueryError) -> String {
+        let (catalog, dependencies) = (self.scope.catalog, self.view.definition.dependencies)
+        var keys = dependencies.map(\.key)
+        var substitutes =
+            expands ? try ViewExpansion(request: self.request, catalog: catalog).views(below: self.view) : []
+        if dependencies.contains(where: {
+            $0.columnCount < catalog[$0.key]?.definition.fields.count ?? 0 && $0.key.namespace == .relation
+        }) {
+            var own = Definition(text: "")
+            own.dependencies = dependencies
+            substitutes.append(StoredObject(.view, name: PinnedObjects.queryName, own))
+            keys.append(.relation(PinnedObjects.queryName))
         }
-        guard generation.options.refreshMilliseconds == nil else { return }
-        let (periodic, live) = ("add WITH (refresh = '1 min')", "a table with follow = true, a topic or change capture")
-        guard generation.isStreaming else {
-            let cause = "the view reads no stream, so it changes only with REFRESH MATERIALIZED VIEW"
-            return self.notify("\(cause); \(periodic), or read \(live)")
+        return PinnedObjects.lines(for: keys, in: catalog, replacing: substitutes)
+    }
+
+    /// Moves an error from the script, whose query starts at the given offset, to the statement.
+    private func explaining(_ error: QueryError, of job: ViewJob, offset: Int) -> QueryError {
+        var error = self.scope.masking(error)
+        if !job.isBatch, self.draft.isEndless, Self.streamRefusals.contains(error.code) {
+            error.help += "; alternatively, compute this part in a plain view that reads the materialized view"
         }
-        let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
-        for name in Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted() {
-            self.notify(
-                "the view does not follow changes to '\(name)', even with REFRESH; \(periodic), or read \(live)"
+        let (range, shift) = (self.query.range, self.query.range.lowerBound - offset)
+        error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: range) }
+        return error
+    }
+
+    /// Whether the query, or any view that it could expand, may read the current time.
+    private var mentionsClock: Bool {
+        var names = MentionedNames(in: Array(self.query.source[self.query.range]))
+        for object in self.scope.catalog.ancestors(of: self.view) { names.add(Array(object.definition.text.utf8)) }
+        return !names.calls.isDisjoint(with: Self.clockCalls) || !names.words.isDisjoint(with: Self.clockWords)
+    }
+
+    /// Returns warnings about the parts of a view that its author may expect to stay current or cheap, but that do not.
+    private func warnings(about plan: PlannedView, _ options: ViewOptions) -> [String] {
+        // The state of a view is expected to grow, but the cost of its updates is not.
+        var warnings = (plan.stream?.explained.warnings ?? []).filter { $0.code == "growing-cost" }.map(
+            self.scope.masking
+        )
+        .map { "\($0.message); \($0.help)" }
+        if self.query.hasIgnoredOrder {
+            warnings.append(
+                "ORDER BY without LIMIT has no effect in a materialized view; sort in the queries that read it"
             )
         }
-        var names = MentionedNames(in: Array(query.source[query.range]))
-        for key in self.scope.catalog.expansion(of: generation.definition.dependencies.map(\.key)) {
-            if let view = self.scope.catalog[key], view.kind == .view { names.add(Array(view.definition.text.utf8)) }
+        guard options.refreshMilliseconds == nil else { return warnings }
+        let (periodic, live) = ("add WITH (refresh = '1 min')", "a table with follow = true, a topic or change capture")
+        guard let stream = plan.stream else {
+            let cause = "the view reads no stream, so it changes only with REFRESH MATERIALIZED VIEW"
+            return warnings + ["\(cause); \(periodic), or read \(live)"]
         }
-        guard !names.calls.isDisjoint(with: Self.clockCalls) || !names.words.isDisjoint(with: Self.clockWords) else {
-            return
+        let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
+        warnings += Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted().map {
+            "the view does not follow changes to '\($0)', even with REFRESH; \(periodic), or read \(live)"
         }
-        self.notify(
-            "the view does not update or remove its rows as time passes; compare with the current time in the queries "
-                + "that read it, use the option retain, or \(periodic)"
-        )
+        guard stream.readsClock else { return warnings }
+        return warnings + [
+            "the view does not update the values that it computes from the current time; compare a column with now() "
+                + "in WHERE, use the current time in the queries that read the view, or \(periodic)"
+        ]
     }
 
-    /// Plans a script as its job will, and returns whether it is a stream.
-    private func plan(script: [UInt8]) throws(QueryError) -> Bool {
-        var options = self.session.options
-        options.parameters.merge(self.scope.catalog.secretParameters(for: script)) { $1 }
-        options.viewTables = { [tables = self.scope.tables] view throws(QueryError) in
-            guard let table = tables[view.key.name] else { throw CatalogState.outdated }
-            return table
-        }
-        let session = QuerySession(
-            options: options,
-            connectors: self.session.connectors,
-            observer: self.session.observer
-        )
-        let planned = try session.planView(script, cancellation: self.cancellation)
-        // The state of a view is expected to grow, but the cost of its updates is not.
-        for warning in planned.warnings where warning.code == "growing-cost" {
-            let masked = self.scope.masking(warning)
-            self.notify("\(masked.message); \(masked.help)")
-        }
-        return planned.isStream
-    }
-
-    private func checkInputs(isBatch: Bool) throws(QueryError) {
+    private func checkInputs(_ job: ViewJob) throws(QueryError) {
         func refusal(_ subject: String, _ help: String) -> QueryError {
             QueryError("unsupported", "a materialized view cannot \(subject)", help: help)
         }
@@ -139,9 +187,9 @@ struct GenerationBuilder: StatementComponent {
                 "SET state_ttl = '0', and use retain"
             )
         }
-        guard !isBatch, self.draft.isEndless else { return }
-        if let name = self.scope.tables.keys.min() {
-            let help = "put the shared query in a plain view and read that, or add WITH (refresh = '1 min')"
+        guard !job.isBatch, self.draft.isEndless else { return }
+        if let name = self.scope.tables.keys.min(), !job.rules.contains(.followsViews) {
+            let help = "upgrade all nodes first"
             throw refusal("both follow a stream and read the materialized view '\(name)'", help)
         }
         guard self.draft.inputs.allSatisfy({ $0.reference.options["slot"] == nil }) else {
@@ -149,11 +197,8 @@ struct GenerationBuilder: StatementComponent {
         }
     }
 
-    private static func options(
-        _ written: [OptionSyntax],
-        values: [String: TableOption],
-        of view: StoredObject
-    ) throws(QueryError) -> (ViewJob, ViewOptions) {
+    private func options() throws(QueryError) -> (job: ViewJob, options: ViewOptions) {
+        let (view, written, values) = (self.view, self.written, try self.context.values(of: self.written))
         var (job, options, columns) = (ViewJob(name: view.name), ViewOptions(), view.definition.fields.map(\.name))
         for name in written.map(\.name) {
             var text = values[name.key]?.text ?? ""
@@ -184,9 +229,13 @@ struct GenerationBuilder: StatementComponent {
                 throw invalid("a duration from '1 s' to '366 days'")
             }
             options.refreshMilliseconds = time
-        case "allow_partial", "allow_stale":
+        case "allow_partial", "allow_skew", "allow_stale":
             guard let flag = TableOptions.flags[text.lowercased()] else { throw invalid("true or false") }
-            if name == "allow_stale" { options.allowsStale = flag } else { options.allowsPartial = flag }
+            switch name {
+            case "allow_stale": options.allowsStale = flag
+            case "allow_skew": options.allowsSkew = flag
+            default: options.allowsPartial = flag
+            }
         case "parallelism":
             guard let count = Int(text), (1...RunSettings.parallelismLimit).contains(count) else {
                 throw invalid("a number from 1 to \(RunSettings.parallelismLimit)")

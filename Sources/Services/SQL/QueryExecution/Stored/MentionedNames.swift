@@ -11,9 +11,6 @@ struct MentionedNames {
     /// Whether the text creates a temporary object.
     private(set) var isTemporary = false
 
-    /// The range of the first parameter.
-    private(set) var parameter: Range<Int>?
-
     init(in bytes: [UInt8]) { self.add(bytes) }
 
     mutating func add(_ bytes: [UInt8]) {
@@ -26,7 +23,6 @@ struct MentionedNames {
             }
             self.words.formUnion(parts)
             if token.kind == .open { self.calls.insert(previous) }
-            if token.kind == .parameter { self.parameter = self.parameter ?? token.range }
             if isWord, previous == "secret" { self.secrets.insert(word) }
             if previous == "create", word == "local" || word == "global" { continue }
             if word == "temp" || word == "temporary", ["create", "replace", "into", "drop"].contains(previous) {

@@ -1,5 +1,6 @@
 package import CatalogCore
 package import Columns
+package import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
 
@@ -26,12 +27,17 @@ package protocol ViewProvider: Sendable {
         warn: (String) -> Void
     ) throws(QueryError)
 
-    /// Builds a view again from the start of its input if it has failed or may be wrong, and otherwise does nothing.
-    func rebuildIfFailed(
-        _ view: StoredObject,
-        cancellation: QueryCancellation,
-        warn: (String) -> Void
-    ) throws(QueryError)
+    /// Returns whether all members of the cluster can change views in place, and run the scripts that have rules.
+    func supportsLayers() throws(QueryError) -> Bool
+
+    /// Waits until the job of a view has been given the script of its current generation.
+    func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) throws(QueryError)
+
+    /// Returns what the newest checkpoint of a view records about its input, or nil if it cannot be read.
+    func input(of view: StoredObject) throws(QueryError) -> ViewInput?
+
+    /// Returns why building a view again could correct it, and whether it is unusable or wrong without that.
+    func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)?
 
     func refresh(_ view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) throws(QueryError)
 
@@ -45,9 +51,10 @@ struct ServerCatalog: Sendable {
     static let tableBytesLimit = 64 << 20
     static let temporaryLimit = 256
 
-    let store: any CatalogStore
+    var store: any CatalogStore
     let views: any ViewProvider
     let isAdmin: Bool
+    var dryRun: DryRun?
 }
 
 /// The description of a statement that runs against the stored catalog instead of being bound.
@@ -85,7 +92,9 @@ extension QuerySession {
         }
         switch statement.kind {
         case .stored(.subscribe): return StoredCommand(tag: "SUBSCRIBE", isSubscription: true)
-        case .stored(.showCreate): return .show("name", "definition")
+        case .stored(.showCreate): return .show("name", "definition", "dialect")
+        case .stored(.show(.changes)):
+            return StoredCommand(tag: "SHOW", fields: DryRun.columns.map { Field($0, .text) })
         case .stored(.show): return .show("name")
         case .showTables: return .show("name", "kind")
         case .stored(let syntax): return StoredCommand(tag: syntax.command)
@@ -110,7 +119,8 @@ extension QuerySession {
         switch error.message.prefix(while: \.isLetter) {
         case "UPDATE", "DELETE", "MERGE", "TRUNCATE":
             error.help = "change the rows in the system that holds them; materialized views follow their sources"
-        case "ALTER": error.help = "repeat the whole definition with CREATE OR REPLACE"
+        case "ALTER":
+            error.help = "use SET (…), RESET (…) or ADD COLUMN, or repeat the whole definition with CREATE OR REPLACE"
         case "GRANT", "REVOKE": error.help = "set the role of the user's token in the token file"
         case _ where error.message.hasPrefix("a batch query cannot read '"):
             error.help = "read it in a materialized view without the option refresh, and then query that view"

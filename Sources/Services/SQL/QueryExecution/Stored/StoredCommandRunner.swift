@@ -17,6 +17,24 @@ struct StoredCommandRunner: StatementComponent {
 
     /// Runs a statement that has a ``StoredCommand``, and returns its rows.
     func perform(_ statement: Statement) throws(QueryError) -> [[String]] {
+        do { return try self.run(statement) } catch {
+            // A dry run continues, so that it reports every object of a file.
+            guard let dryRun = self.server.dryRun, dryRun.original != nil, error.cause != .cancelled,
+                error.code != "permission-denied", let (name, kind) = statement.target
+            else { throw error }
+            let reason = self.text.masked(error)
+            let key = self.key(name, kind, in: try self.server.store.latest())
+            dryRun.record(
+                .refused,
+                of: key.name,
+                kind: kind?.rawValue ?? "secret",
+                because: reason.message + (reason.help.isEmpty ? "" : "; " + reason.help)
+            )
+            return []
+        }
+    }
+
+    private func run(_ statement: Statement) throws(QueryError) -> [[String]] {
         switch statement.kind {
         case .showTables:
             let stored = try self.server.store.latest().objects.filter { $0.key.namespace == .relation }
@@ -24,14 +42,13 @@ struct StoredCommandRunner: StatementComponent {
                 if case .view = entry { [entry.name, "temporary view"] } else { [entry.name, "temporary table"] }
             }
             return (own + stored.map { [$0.name, $0.kind.rawValue] }).sorted { $0[0] < $1[0] }
+        case .stored(.show(.changes)): return self.server.dryRun?.rows ?? []
         case .stored(.show(let listing)): return try self.names(listing, in: self.server.store.latest()).map { [$0] }
         case .stored(.showCreate(let name, let isFunction)):
             let object = try self.object(name, isFunction ? .function : .table, in: self.server.store.latest())
-            return [[object.name, self.server.text(of: object)]]
-        case .stored(.refresh(let name)):
-            guard self.server.isAdmin else { throw .needsAdmin(to: "refresh a view") }
-            let view = try self.view(name, in: self.server.store.latest())
-            try self.server.views.refresh(view, cancellation: self.cancellation, warn: self.notify)
+            return [[object.name, self.server.text(of: object), object.definition.settings[Dialect.setting] ?? "weir"]]
+        case .stored(.refresh(let name)): try self.refresh(name)
+        case .stored(.alter(let syntax)): try self.alter(syntax, statement)
         case .stored(.dropSecrets(let names, let isOptional, let cascades)):
             try self.drop(names, nil, isOptional: isOptional, cascades: cascades)
         case .stored(.dropViews(let names, let isOptional, let cascades)):
@@ -50,12 +67,63 @@ struct StoredCommandRunner: StatementComponent {
         return []
     }
 
+    /// Refreshes a view, after the streaming views that it follows.
+    private func refresh(_ name: Name) throws(QueryError) {
+        guard self.server.isAdmin else { throw .needsAdmin(to: "refresh a view") }
+        let state = try self.server.store.latest()
+        let view = try self.view(name, in: state)
+        guard self.server.dryRun == nil else { return }
+        for ancestor in state.followedViews(of: view) {
+            // The view's own warnings include those of its inputs.
+            try self.server.views.refresh(ancestor, cancellation: self.cancellation) {
+                if $0.hasPrefix("waiting") { self.notify($0) }
+            }
+        }
+        try self.server.views.refresh(view, cancellation: self.cancellation, warn: self.notify)
+    }
+
+    private func alter(_ syntax: AlterationSyntax, _ statement: Statement) throws(QueryError) {
+        guard self.server.isAdmin else { throw .needsAdmin(to: "change the catalog") }
+        if let substituted = try statement.substituting(self.options.parameters) {
+            return try statement.relocating { () throws(QueryError) in _ = try self.run(substituted) }
+        }
+        try self.server.views.checkCanChangeCatalog()
+        let (state, kind) = (
+            try self.server.store.latest(), syntax.isView ? StoredObject.Kind.materializedView : .table
+        )
+        guard !self.session.isTemporary(syntax.name) else {
+            throw QueryError(
+                "unsupported",
+                "ALTER is not supported for '\(syntax.name.text)', which is temporary",
+                at: syntax.name.range
+            )
+        }
+        if syntax.isOptional, !state.contains(self.key(syntax.name, kind, in: state)) { return }
+        let object = try self.object(syntax.name, kind, in: state)
+        guard object.kind == kind else {
+            let help =
+                object.kind == .view ? "use CREATE OR REPLACE VIEW" : "use ALTER \(object.kind.rawValue.uppercased())"
+            throw QueryError(
+                "wrong-object-type",
+                "'\(object.name)' is a \(object.kind.rawValue)",
+                help: help,
+                at: syntax.name.range
+            )
+        }
+        try Deployer(builder: DefinitionBuilder(resolver: self.resolver, server: self.server)).alter(
+            syntax,
+            statement,
+            key: object.key
+        )
+    }
+
     private func names(_ listing: StoredSyntax.Listing, in state: CatalogState) throws(QueryError) -> [String] {
         switch listing {
         case .secrets:
             guard self.server.isAdmin else { throw .needsAdmin(to: "list the secrets") }
             return state.secretNames
         case .schemas: return (state.schemas + ["public"]).sorted()
+        case .changes: return []
         case .functions: return state.names(in: .function)
         case .views: return state.objects.filter { $0.kind == .view }.map(\.name)
         case .materializedViews: return state.materializedViews.map(\.name)
@@ -135,7 +203,16 @@ struct StoredCommandRunner: StatementComponent {
                 guard state.contains(key) || isOptional else { throw self.unknown(name, kind, in: state) }
                 if state.contains(key) { keys.append(key) }
             }
-            notices = try state.drop(keys, cascades: cascades).map { "the statement has also dropped \($0.title)" }
+            let before = state
+            let others = try state.drop(keys, cascades: cascades)
+            notices = others.map { "the statement has also dropped \($0.title)" }
+            for key in keys + others.map(\.key) {
+                self.server.dryRun?.record(
+                    .dropped,
+                    of: before[key]?.name ?? key.name,
+                    kind: before[key]?.kind.rawValue ?? "secret"
+                )
+            }
         }
         for notice in notices { self.notify(notice) }
     }
@@ -147,6 +224,24 @@ struct StoredCommandRunner: StatementComponent {
         else { return }
         let message = "the schema '\(name.key)' is built in, and cannot be changed"
         throw QueryError("permission-denied", message, help: "use another schema", at: name.range)
+    }
+}
+
+extension Statement {
+    /// The first object that a statement defines, alters or drops, with a kind that is nil for a secret.
+    fileprivate var target: (name: Name, kind: StoredObject.Kind?)? {
+        switch self.kind {
+        case .createTable(let new, _): (new.name, .table)
+        case .createView(let new, _, _): (new.name, .view)
+        case .createFunction(let new, _): (new.name, .function)
+        case .createSchema(let name, _): (name, .schema)
+        case .stored(.createView(let new, _, _, _)): (new.name, .materializedView)
+        case .stored(.createSecret(let new, _)): (new.name, nil)
+        case .stored(.alter(let syntax)): (syntax.name, syntax.isView ? .materializedView : .table)
+        case .stored(.dropViews(let names, _, _)): names.first.map { ($0, .materializedView) }
+        case .drop(let names, let isView, _, _): names.first.map { ($0, isView ? .view : .table) }
+        default: nil
+        }
     }
 }
 

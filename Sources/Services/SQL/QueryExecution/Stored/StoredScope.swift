@@ -17,13 +17,16 @@ final class StoredScope: StoredObjects {
 
     let catalog: CatalogState
     var isAdmin = true
-    var viewTable: ((StoredObject) throws(QueryError) -> any Table)?
+    var viewTable: ((StoredObject) throws(QueryError) -> (any Table)?)?
     var systemTable: (String) throws(QueryError) -> (any Table)? = { _ in nil }
     var warn: ((String) -> Void)?
     var expanding: [String] = []
 
     /// Whether the statement is a definition that will be stored.
     var isDefining = false
+
+    /// The only objects that the statement itself sees, if it is a definition that has been bound before.
+    var outermost: [Definition.Dependency]?
 
     /// The objects that the statement itself names, with their numbers of columns.
     private(set) var used: [ObjectKey: Int] = [:]
@@ -42,6 +45,7 @@ final class StoredScope: StoredObjects {
         let pinned = PinnedObjects(in: source)
         guard !pinned.isEmpty else { return nil }
         self.init(pinned.catalog)
+        self.outermost = pinned.catalog[.relation(PinnedObjects.queryName)]?.definition.dependencies
     }
 
     var relationNames: [String] { self.catalog.names(in: .relation) }
@@ -50,7 +54,8 @@ final class StoredScope: StoredObjects {
 
     /// The only objects that are visible inside the stored definition that is being bound, or nil outside of one.
     private var visible: [Definition.Dependency]? {
-        self.expanding.last.flatMap { self.catalog[.relation($0)]?.definition.dependencies }
+        self.expanding.isEmpty
+            ? self.outermost : self.expanding.last.flatMap { self.catalog[.relation($0)]?.definition.dependencies }
     }
 
     func hasRelation(named name: String) -> Bool {
@@ -66,10 +71,12 @@ final class StoredScope: StoredObjects {
             return self.tables[key.name].map { StoredRelation(key.name, .rows($0), fields: $0.fields) }
         }
         let (definition, count) = (object.definition, self.visible?.first { $0.key == key }?.columnCount ?? .max)
-        if self.expanding.isEmpty { self.used[key] = definition.fields.count }
+        if self.expanding.isEmpty { self.used[key] = min(definition.fields.count, count) }
         guard object.kind != .materializedView else {
             let table = try self.rows(of: object)
-            return StoredRelation(object.name, .rows(table), fields: Array(table.fields.prefix(count)))
+            // The rows may be newer than the catalog, but a job must see the columns for which it was written.
+            let fields = object.current == nil && object.pending == nil ? definition.fields : table.fields
+            return StoredRelation(object.name, .rows(table), fields: Array(fields.prefix(count)))
         }
         let fields = Array(definition.fields.prefix(count))
         var relation = StoredRelation(object.name, .definition(try object.statement()), fields: fields)
@@ -79,10 +86,10 @@ final class StoredScope: StoredObjects {
     }
 
     private func rows(of view: StoredObject) throws(QueryError) -> any Table {
-        if self.tables[view.key.name] == nil { self.tables[view.key.name] = try self.viewTable?(view) }
+        self.tables[view.key.name] = try self.viewTable?(view)
         if let table = self.tables[view.key.name] { return table }
-        let help = "run the query on a SQL connection, or put the view's query in a plain view and read that"
-        throw QueryError("unsupported", "a job cannot read \(view.title)", help: help)
+        let help = "read it in a SQL stream or on a SQL connection, or put its query in a plain view and read that"
+        throw QueryError("unsupported", "this job cannot read \(view.title)", help: help)
     }
 
     func functions(

@@ -1,3 +1,4 @@
+internal import CatalogCore
 internal import Columns
 internal import QueryExecution
 internal import RowState
@@ -13,6 +14,7 @@ struct ViewStage: Sendable {
 
     /// The column by which rows expire, if the view has the option `retain`.
     let time: EventTime?
+    private(set) var traits = RowTraits()
 
     /// Turns the sink of a query into the stage of a view, which receives all rows in one subtask.
     init(_ job: ViewJob, of output: StreamDraft.Output, in query: inout StreamQuery) throws(QueryError) {
@@ -20,6 +22,14 @@ struct ViewStage: Sendable {
         self.time = job.retain == nil ? nil : query.resultTimes[0]
         guard job.retain == nil || self.time != nil else { throw ViewJob.retentionError }
         var stage = query.stages.removeLast()
+        if case .sink(_, .changes(let proven?)) = stage.operation, !proven.isEmpty {
+            self.traits.key = proven.map { output.fields[$0].name }
+        }
+        if case .sink(_, .append) = stage.operation, job.retain == nil {
+            self.traits.onlyAppends = true
+            self.traits.timeColumn = query.resultTimes[0].map { output.fields[$0.column].name }
+            self.traits.timeShift = query.resultTimes[0]?.shift ?? 0
+        }
         var key = job.orderBy
         if key.isEmpty, case .sink(_, .changes(let proven?)) = stage.operation { key = proven }
         if key.isEmpty { key = output.plan.groupingKey }
@@ -42,9 +52,7 @@ final class ViewOperator: StreamOperator, MemoryHolder {
 
     init(_ stage: ViewStage, _ context: StreamContext, spillDirectory: String) throws(QueryError) {
         self.stage = stage
-        let hashes = RowHashes(of: [], count: 1)
-        defer { extendLifetime(hashes) }
-        guard KeyGroups.owner(of: hashes.values[0], parallelism: context.parallelism) == context.subtask else { return }
+        guard context.ownsSingleKey else { return }
         let space = RunSpace(memoryBytes: context.memoryBytes, spillDirectory: spillDirectory)
         self.writer = try ViewWriter(
             stage.layout,
@@ -77,15 +85,7 @@ final class ViewOperator: StreamOperator, MemoryHolder {
     func next() -> ChangeBatch? { nil }
 
     func freeze(_ checkpoint: Int64) -> [RowStatePiece] {
-        (self.writer?.freeze(checkpoint) ?? []).map { piece in
-            RowStatePiece(
-                name: piece.name,
-                checkpoint: piece.checkpoint,
-                index: piece.index,
-                keyCount: piece.rowCount,
-                content: piece.checkpoint == checkpoint ? FrozenPiece(piece: piece) : nil
-            )
-        }
+        (self.writer?.freeze(checkpoint) ?? []).map { RowStatePiece($0, at: checkpoint) }
     }
 
     func settle(_ checkpoint: Int64, isStored: Bool) { self.writer?.settle(isStored: isStored) }
@@ -104,6 +104,28 @@ final class ViewOperator: StreamOperator, MemoryHolder {
         metrics.memoryBytes = self.writer?.memoryBytes ?? 0
         metrics.diskBytes = .init(self.writer?.diskBytes ?? 0)
         return metrics
+    }
+}
+
+extension StreamContext {
+    /// Whether this subtask receives the rows that are routed without a key.
+    var ownsSingleKey: Bool {
+        let hashes = RowHashes(of: [], count: 1)
+        defer { extendLifetime(hashes) }
+        return KeyGroups.owner(of: hashes.values[0], parallelism: self.parallelism) == self.subtask
+    }
+}
+
+extension RowStatePiece {
+    /// Converts a piece of a checkpoint, after `offset` other pieces of the same blob.
+    init(_ piece: ViewPiece, at checkpoint: Int64, prefix: String = "", offset: Int = 0) {
+        self.init(
+            name: prefix + piece.name,
+            checkpoint: piece.checkpoint,
+            index: piece.index + offset,
+            keyCount: piece.rowCount,
+            content: piece.checkpoint == checkpoint ? FrozenPiece(piece: piece) : nil
+        )
     }
 }
 

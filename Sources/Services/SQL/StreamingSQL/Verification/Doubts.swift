@@ -135,7 +135,8 @@ struct Doubts {
                     if disordered.contains(lowered.query.sources[source].name) {
                         late = lowered.query.sources[source].name
                     }
-                    if !lowered.tables[source].connector.traits.isReplayable {
+                    if lowered.tables[source].streaming.isView || !lowered.tables[source].connector.traits.isReplayable
+                    {
                         self.note(
                             "the table '\(lowered.query.sources[source].name)' may have changed since the checkpoint"
                         )

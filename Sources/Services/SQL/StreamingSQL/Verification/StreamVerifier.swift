@@ -93,6 +93,13 @@ package final class StreamVerifier: StreamBackend {
 
     package func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream {
         let planned = try PlannedStreamQuery(draft)
+        guard !planned.followsClock else {
+            var verdict = SinkVerdict(sink: draft.outputs[0].name)
+            verdict.reasons = ["its rows depend on the current time"]
+            let report = Report(checkpoint: try self.newestCheckpoint(draft.name).manifest.number, verdicts: [verdict])
+            self.results.withLock { $0.append(report) }
+            return planned
+        }
         guard draft.view == nil else {
             try self.verify(view: draft, planned.lowered)
             return planned

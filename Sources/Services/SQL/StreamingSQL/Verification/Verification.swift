@@ -161,12 +161,13 @@ struct Verification {
         var disordered: Set<String> = []
     }
 
-    /// Returns the rows that a source had produced as of the checkpoint, or the current rows of a view's database.
+    /// Returns the rows that a source had produced as of the checkpoint, or the current rows of a view or its database.
     private func replay(
         _ source: StreamQuery.Source,
         _ table: StreamInputTable,
         disordered: inout Set<String>
     ) throws(QueryError) -> any Table {
+        if table.streaming.isView { return try self.options.viewRows(named: table.summary, table.fields) }
         if self.draft.view != nil, let rows = try table.openCurrentRows() { return rows }
         let prefix = source.name + ":"
         let ends = self.manifest.splits.filter { $0.name.hasPrefix(prefix) }.map {

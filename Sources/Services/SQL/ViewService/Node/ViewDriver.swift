@@ -221,7 +221,8 @@ final class ViewDriver {
         switch step {
         case .submit(var program, let key, let generation):
             // A restore can bring views into a cluster that still has older nodes.
-            guard try self.link.supportsViews() else { return }
+            let hasRules = ViewJob(script: program.source)?.rules.isEmpty == false
+            guard try hasRules ? self.link.supportsLayers() : self.link.supportsViews() else { return }
             program.submittedAt = now
             let hasCapacity = ledger.jobs.count { !$0.state.isTerminal || $0.program.holdsView } < JobCatalog.jobsLimit
             if program.isAcceptable, hasCapacity {
@@ -237,6 +238,8 @@ final class ViewDriver {
             let id = Generation.randomID()
             try self.store.update { $0.apply(change, to: key, newID: id, at: now) }
         case .retire(let job): try self.link.perform(.view(job, .retire))
+        case .rewrite(let job, let script, let parallelism):
+            try self.link.perform(.view(job, .rewrite(script: Array(script.utf8), parallelism: parallelism)))
         case .retry(let job, _):
             guard ledger[job]?.state == .failed, self.hasWaited(step, Self.retryDelay) else { return }
             try self.link.perform(.view(job, .retry))

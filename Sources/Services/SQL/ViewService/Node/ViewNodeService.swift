@@ -19,11 +19,14 @@ package final class ViewNodeService: NodeService, DataFollower {
         case watch
         /// Reports the values of ``readerMetrics``.
         case report
+        /// Waits until one of the given jobs has a newer checkpoint; the value differs from the requests of the store.
+        case watchJobs = 0xA0
     }
 
     private struct State {
         var changeCount: UInt64 = 1
         var watcher: (@Sendable ([UInt8]) -> Void)?
+        var jobWatchers = JobWatchers()
         var catalogVersion: UInt64 = 0
         var members: [ClusterMember] = []
         var samples: [ViewSample] = []
@@ -45,6 +48,7 @@ package final class ViewNodeService: NodeService, DataFollower {
 
     private let node: ClusterNode
     private let data: any DataLog
+    private let jobs: JobManager
     private let catalog: any CatalogStore
     private let manifests = Mutex<ViewManifests?>(nil)
     private let state = Mutex(State())
@@ -58,7 +62,7 @@ package final class ViewNodeService: NodeService, DataFollower {
         jobs: JobManager,
         connectors: @escaping @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
     ) throws {
-        (self.node, self.data, self.catalog) = (node, data, catalog)
+        (self.node, self.data, self.catalog, self.jobs) = (node, data, catalog, jobs)
         let link = JobsLink(node) { [weak self] in self?.state.withLock { !$0.isStopped } ?? false }
         self.manifests.withLock { $0 = ViewManifests(link) }
         try self.thread.withLock { thread in
@@ -115,7 +119,24 @@ package final class ViewNodeService: NodeService, DataFollower {
             return (state.watcher.take(), state.changeCount, state.isSettled)
         }
         watcher?(Array("\(count)".utf8))
+        self.answerJobWatchers()
         if !isOfJobs || !isSettled { self.wakeup.signal() }
+    }
+
+    private func answerJobWatchers() {
+        guard self.state.withLock({ !$0.jobWatchers.isEmpty }) else { return }
+        let (catalog, now) = (self.jobs.replicatedCatalog, SystemMonotonicClock().now)
+        for respond in self.state.withLock({ $0.jobWatchers.takeDue(in: catalog, at: now) }) { respond([]) }
+    }
+
+    /// Serves a worker's request to wait for a checkpoint without blocking, or returns false for any other request.
+    package func serveWorker(_ request: [UInt8], respond: @escaping @Sendable ([UInt8]) -> Void) -> Bool {
+        guard request.first == Request.watchJobs.rawValue else { return false }
+        self.state.withLock {
+            $0.jobWatchers.add(request.dropFirst(), at: SystemMonotonicClock().now, respond: respond)
+        }
+        self.answerJobWatchers()
+        return true
     }
 
     package func changed(_ store: DataStore, _ places: DataPlaces) {

@@ -17,6 +17,8 @@ package struct ViewReconciler {
         case submit(JobSubmission, of: ObjectKey, generation: String)
         case change(ObjectKey, Change)
         case retire(job: UInt64)
+        /// Restarts a stream from its checkpoint, with the script that its generation now has.
+        case rewrite(job: UInt64, script: String, parallelism: Int?)
         /// Restarts a failed stream after a pause, because the cause may have been an outage.
         case retry(job: UInt64, epoch: UInt64)
         /// Drops a retired job's replication slots, and then releases the job.
@@ -36,8 +38,8 @@ package struct ViewReconciler {
     package var catalog: CatalogState
     package var jobs: [GenerationJob]
 
-    /// Returns the name of the view for which a job was submitted.
-    private let viewNames: (UInt64) -> String
+    /// Returns the program of a job.
+    private let programs: (UInt64) -> JobSubmission?
     package var verdicts: [String: Verdict] = [:]
 
     /// The number of slots that views may occupy, or nil while it is unknown.
@@ -55,7 +57,7 @@ package struct ViewReconciler {
 
     package init(catalog: CatalogState, jobs: JobCatalog) {
         (self.catalog, self.jobs) = (catalog, jobs.generationJobs)
-        self.viewNames = { jobs[$0]?.program.viewName ?? "" }
+        self.programs = { jobs[$0]?.program }
     }
 
     /// Returns the steps that are due at the given time, in milliseconds since 1970.
@@ -85,6 +87,13 @@ package struct ViewReconciler {
                 program.settings.parallelism = generation.options.parallelism
                 steps.append(.submit(program, of: view.key, generation: generation.id))
             }
+            for generation in view.liveGenerations where generation.isRevised && generation.isStreaming {
+                guard let job = jobs[generation.id], !job.isRetired, self.programs(job.id)?.runs(generation) == false
+                else { continue }
+                steps.append(
+                    .rewrite(job: job.id, script: generation.script, parallelism: generation.options.parallelism)
+                )
+            }
             if let current = view.current, current.isStreaming, let job = jobs[current.id], job.state == .failed {
                 steps.append(.retry(job: job.id, epoch: job.epoch))
             }
@@ -101,7 +110,8 @@ package struct ViewReconciler {
         if job.isRetired { return .release(job: job.id) }
         // An object that a newer release has written may own the job.
         guard isWanted else {
-            return self.catalog[.relation(self.viewNames(job.id))]?.kind == .unreadable ? nil : .retire(job: job.id)
+            return self.catalog[.relation(self.programs(job.id)?.viewName ?? "")]?.kind == .unreadable
+                ? nil : .retire(job: job.id)
         }
         guard var checkpoint = job.checkpoint, !self.members.isEmpty else { return nil }
         // A view whose copies were all on removed nodes is rebuilt by a new job.
@@ -112,15 +122,19 @@ package struct ViewReconciler {
         return .copy(checkpoint, to: others[Int(job.id % UInt64(others.count))])
     }
 
-    /// Returns whether a generation's secrets exist, which is not so after a restore.
+    /// Returns whether a generation's inputs are ready, and its secrets exist, which is not so after a restore.
     private func canStart(_ generation: Generation) -> Bool {
-        self.catalog.missingSecrets(of: generation).isEmpty
+        generation.awaited.isEmpty && self.catalog.missingSecrets(of: generation).isEmpty
     }
 
     private func change(ofPending pending: Generation?, at now: Int64) -> Change? {
         guard let pending else { return nil }
         if let failedAt = pending.failedAt {
             return abs(now - failedAt) >= Self.failureMilliseconds ? .discard(pending.id) : nil
+        }
+        let isAbandoned = { (id: String) in !self.catalog.materializedViews.contains { $0.pending?.id == id } }
+        if pending.awaited.contains(where: isAbandoned) {
+            return .fail(pending.id, code: "not-ready", message: "the replacement of a view that it reads has failed")
         }
         return switch self.verdicts[pending.id] {
         case .ready(let input): .promote(pending.id, input)
@@ -207,6 +221,13 @@ extension Generation {
     var attemptedAt: Int64 { max(self.createdAt, self.notes[Note.attemptedAt].flatMap { Int64($0) } ?? 0) }
 
     var refreshDueAt: Int64? { self.options.refreshMilliseconds.map { self.attemptedAt + min($0, .max / 2) } }
+}
+
+extension JobSubmission {
+    /// Returns whether the job has the script and the parallelism that a generation now has.
+    func runs(_ generation: Generation) -> Bool {
+        self.settings.parallelism == generation.options.parallelism && self.source.elementsEqual(generation.script.utf8)
+    }
 }
 
 extension StoredObject {

@@ -37,6 +37,9 @@ struct FollowedView {
     /// The number of subscriptions and waiting statements, during which the view is not evicted.
     var userCount = 0
 
+    /// Whether a stream of this process reads the view.
+    var isStreamed = false
+
     /// The first round that started after the view's first use.
     let firstRound: UInt64
     var object: StoredObject?

@@ -1,3 +1,4 @@
+internal import CatalogCore
 internal import Columns
 internal import QueryPlan
 internal import Synchronization
@@ -32,6 +33,8 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
 
     /// A change to the input that the job could not follow, if there is any.
     let doubt: String?
+    let traits: RowTraits
+    let watermark: Int64
     let loadedAt: Duration
     let summary: String
     let fields: [Field]
@@ -40,8 +43,17 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
     let current: @Sendable () throws(QueryError) -> (any KeyedTable)?
     private let table: Mutex<ViewTable?>
 
-    init(_ table: ViewTable, generation: String, job: UInt64, loss: String?, doubt: String?, loadedAt: Duration) {
-        (self.job, self.loss, self.doubt) = (job, loss, doubt)
+    init(
+        _ table: ViewTable,
+        generation: String,
+        job: UInt64,
+        loss: String?,
+        doubt: String?,
+        traits: RowTraits,
+        watermark: Int64,
+        loadedAt: Duration
+    ) {
+        (self.job, self.loss, self.doubt, self.traits, self.watermark) = (job, loss, doubt, traits, watermark)
         (self.generation, self.loadedAt, self.current) = (generation, loadedAt, table.current)
         (self.summary, self.fields) = (table.summary, table.fields)
         (self.statistics, self.keyColumns) = (table.statistics, table.keyColumns)

@@ -26,8 +26,11 @@ final class ViewFollower: Sendable {
     private let store: any CatalogStore
     private let space: RunSpace
 
-    /// The channel for notifications and metrics, or nil in a worker, which reads each view once.
-    private let toNode: JobsLink.Send?
+    /// The channel for notifications and metrics.
+    private let toNode: JobsLink.Send
+
+    /// Whether this is a node's SQL process, and not a worker, which needs its views until its job ends.
+    private let servesClients: Bool
 
     /// The node's count of changes, which is nil while a request for it is outstanding.
     private let changeCount = Mutex<[UInt8]?>([])
@@ -44,8 +47,8 @@ final class ViewFollower: Sendable {
     /// The number of times that a round starts again because the catalog has changed during it.
     private static let rereadLimit = 8
 
-    init(store: any CatalogStore, toNode: @escaping JobsLink.Send, isNotified: Bool, memoryBytes: Int) throws {
-        (self.store, self.toNode) = (store, isNotified ? toNode : nil)
+    init(store: any CatalogStore, toNode: @escaping JobsLink.Send, servesClients: Bool, memoryBytes: Int) throws {
+        (self.store, self.toNode, self.servesClients) = (store, toNode, servesClients)
         self.space = RunSpace(memoryBytes: memoryBytes, spillDirectory: LocalScratchSpace.standardDirectory)
         self.link = JobsLink(send: toNode)
         self.manifests = ViewManifests(self.link)
@@ -99,10 +102,10 @@ final class ViewFollower: Sendable {
 
     private func follow() {
         let spacing = Wakeup()
-        var reportedAt = Duration.zero
+        var (reportedAt, watched) = (Duration.zero, Set<UInt64>())
         self.wakeup.wait()
         while true {
-            let isNotified = (try? self.round()) == true && self.toNode != nil
+            let isNotified = (try? self.round()) == true
             let isIdle = self.state.withLock { $0.views.isEmpty } && self.waiters.withLock { $0.isEmpty }
             self.notifyWaiters()
             if isIdle || self.clock.now - reportedAt >= .milliseconds(Self.heartbeatMilliseconds) {
@@ -111,15 +114,23 @@ final class ViewFollower: Sendable {
                 let values = self.state.withLock {
                     "\(self.space.usedBytes) \($0.subscriptionCount) \($0.evictionCount)"
                 }
-                self.toNode?([ViewNodeService.Request.report.rawValue] + values.utf8) { _ in }
+                if self.servesClients { self.toNode([ViewNodeService.Request.report.rawValue] + values.utf8) { _ in } }
                 self.manifests.keepOnly(self.state.withLock { $0.generations.jobs }.values)
             }
             guard !isIdle else {
                 self.wakeup.wait()
                 continue
             }
+            // A worker's request names its jobs, so it is sent again when they are others.
+            if !self.servesClients, case let ids = self.state.withLock({ Set($0.views.values.compactMap(\.job?.id)) }),
+                exchange(&watched, with: ids) != ids
+            {
+                self.changeCount.withLock { $0 = [] }
+            }
             if let seen = self.changeCount.withLock({ $0.take() }) {
-                self.toNode?([ViewNodeService.Request.watch.rawValue] + seen) { count in
+                let jobs = JobWatchers.request(self.state.withLock { $0.views.values.compactMap(\.job) })
+                let kind: ViewNodeService.Request = self.servesClients ? .watch : .watchJobs
+                self.toNode([kind.rawValue] + (self.servesClients ? seen : jobs)) { count in
                     self.changeCount.withLock { $0 = count ?? [] }
                     if count != nil { self.wakeup.signal() }
                 }
@@ -195,8 +206,7 @@ final class ViewFollower: Sendable {
     }
 
     private func trim(isDiskFull: Bool) {
-        // A worker stops following a view once it has a snapshot, which it needs until its job ends.
-        guard self.toNode != nil else { return }
+        guard self.servesClients else { return }
         self.state.withLock { $0.trim(memoryBytes: self.space.limitBytes, isDiskFull: isDiskFull, now: self.clock.now) }
     }
 
@@ -204,11 +214,14 @@ final class ViewFollower: Sendable {
     ///
     /// The last checkpoint of a replaced job may be ahead of its successor, which is therefore asked to catch up.
     private func hasOvertaken(_ checkpoint: ViewCheckpoint, _ view: FollowedView, _ oid: Int) -> Bool {
-        guard let served = view.served, let job = view.job, job.id != served.job, !job.state.isTerminal else {
+        // A stream that has restarted may have read the previous job's checkpoints.
+        guard view.served != nil || view.isStreamed, let job = view.job, job.id != view.served?.job,
+            !job.state.isTerminal
+        else {
             return true
         }
         // Any refresh after the promotion will do, so the readers of all nodes wait only for the first one.
-        if let current = view.object?.current, current.id != served.generation,
+        if let current = view.object?.current, current.id != view.served?.generation,
             case let promoted = current.originalInput,
             promoted.coveredAt != nil, checkpoint.token > promoted.token
         {
@@ -257,6 +270,8 @@ final class ViewFollower: Sendable {
             job: committed.job,
             loss: loss,
             doubt: checkpoint.doubt,
+            traits: generation.definition.traits ?? RowTraits(),
+            watermark: checkpoint.watermark,
             loadedAt: self.clock.now
         )
     }

@@ -51,11 +51,18 @@ extension ViewReaders {
             return (known, state.generations, state.catalog)
         }
         guard view.freshness != nil else {
-            return (catalog?[view.key]?.overdueRefresh(now: SystemWallClock().millisecondsSince1970)).map { [$0] } ?? []
+            guard let object = catalog?[view.key] else { return [] }
+            let own = ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed }
+            let found =
+                own
+                + [self.follower.manifests.lag(of: object, in: catalog, generations.jobs, generations.present)]
+                .compactMap(\.self)
+            self.follower.state.withLock { record(found, for: Self.healthCheck.interval, in: &$0) }
+            return found
         }
         guard known.checkAt <= now else { return known.warnings }
         let deadline = now + Self.healthCheck.timeout
-        var sample = self.follower.manifests.sample(of: view, in: catalog, generations.jobs, [])
+        var sample = self.follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, generations.jobs, [])
         let link = self.follower.link.waiting { clock.now < deadline }
         do { _ = try self.addHealth(to: &sample, of: view, generations.present, link) } catch { return known.warnings }
         guard clock.now < deadline else { return known.warnings }

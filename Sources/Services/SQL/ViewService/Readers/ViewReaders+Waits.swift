@@ -4,9 +4,10 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import JobManagement
-internal import JobsCore
+package import JobsCore
 internal import Platform
 package import QueryExecution
+internal import Storage
 internal import Synchronization
 
 /// The waits of `CREATE` and `REFRESH`.
@@ -85,25 +86,31 @@ extension ViewReaders {
         try self.wait(for: started.generation, of: started.view, cancellation: cancellation, warn: warn)
     }
 
-    package func rebuildIfFailed(
-        _ view: StoredObject,
-        cancellation: QueryCancellation,
-        warn: (String) -> Void
-    ) throws(QueryError) {
+    package func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)? {
         let known = try self.cluster { try $0.generations() }
         let sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
-        let isRequired = sample.state == .failed || sample.doubt != nil || self.needsSnapshot(sample.job)
-        guard view.current != nil, isRequired || sample.hasLostRecords else { return }
-        let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
-        let catalog = try self.store.update { _ = $0.beginRefresh(of: view.key, id: id, at: now) }
-        guard let changed = catalog[view.key], let pending = changed.pending else { return }
-        do throws(QueryError) {
-            try self.wait(for: pending.id, of: changed, cancellation: cancellation, warn: warn)
-        } catch {
-            // A script that repeats its definitions must not fail because a working view has dropped a record.
-            guard !isRequired, error.code == "not-ready" else { throw error }
-            warn("\(error.message); the view keeps its rows")
+        if sample.state == .failed || self.needsSnapshot(sample.job) { return ("it has failed", true) }
+        if let doubt = sample.doubt { return ("it may be wrong: \(doubt)", true) }
+        return sample.hasLostRecords ? ("it has dropped records or lost input", false) : nil
+    }
+
+    package func input(of view: StoredObject) throws(QueryError) -> ViewInput? {
+        let known = try self.cluster { try $0.generations() }
+        let checkpoint = view.current.flatMap { known.jobs[$0.id]?.checkpoint }
+        return checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }?.manifest.viewInput
+    }
+
+    package func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) throws(QueryError) {
+        try self.watch(view, cancellation, { _ in }) { object in
+            guard let current = object.current,
+                let job = self.follower.state.withLock({ $0.generations.jobs[current.id] })
+            else {
+                return nil
+            }
+            return (try? self.follower.link.job(job.id))?.program.runs(current) == true ? nil : current
         }
+        // The next statement must not take the view for one that has failed.
+        try self.follower.synchronize(cancellation)
     }
 
     /// Asks a generation's job once to cover all input, and returns whether it has committed such a checkpoint.
@@ -177,6 +184,7 @@ extension ViewReaders {
         if let secret = catalog?.missingSecrets(of: generation).first {
             return "the secret '\(secret)' does not exist; create it with CREATE SECRET"
         }
+        guard generation.awaited.isEmpty else { return "a view that it reads is being rebuilt" }
         guard let id = known?.id, let job = try? self.follower.link.job(id) else {
             return "its job has not started yet"
         }

@@ -20,30 +20,28 @@ package final class ViewReaders: ViewProvider {
 
     /// Starts the threads, which are idle until a view is used.
     ///
-    /// `toNode` leads to ``ViewNodeService/serve(_:respond:)``. If `isNotified` is false, it serves only `JobsLink`.
+    /// `toNode` leads to ``ViewNodeService/serve(_:respond:)``. If `servesClients` is false, it is the relay of a worker.
     package init(
         catalog: any CatalogStore,
         toNode: @escaping JobsLink.Send,
         memoryBytes: Int,
-        isNotified: Bool = true
+        servesClients: Bool = true
     ) throws {
         self.store = catalog
         self.follower = try ViewFollower(
             store: catalog,
             toNode: toNode,
-            isNotified: isNotified,
+            servesClients: servesClients,
             memoryBytes: memoryBytes
         )
     }
 
     package func checkCanChangeCatalog() throws(QueryError) {
         guard try !self.cluster({ try $0.supportsViews() }) else { return }
-        throw QueryError(
-            "not-ready",
-            "cannot change the catalog: some nodes run an older version of Weir",
-            help: "upgrade them first"
-        )
+        throw .olderNodes
     }
+
+    package func supportsLayers() throws(QueryError) -> Bool { try self.cluster { try $0.supportsLayers() } }
 
     func cluster<Value>(_ body: (JobsLink) throws -> Value) throws(QueryError) -> Value {
         do { return try body(self.follower.link) } catch {
@@ -95,6 +93,18 @@ package final class ViewReaders: ViewProvider {
         return try self.follower.wait(cancellation) { () throws(QueryError) in
             try self.reading(of: view, waitsForBuild: true)?.served
         }
+    }
+
+    /// Follows a view for a stream of this process, until the process ends.
+    package func feed(of view: StoredObject) throws(QueryError) -> any ViewFeed {
+        self.follower.state.withLock { state in
+            if state.views.isEmpty { state.followsSince = self.follower.clock.now }
+            var followed = state.views[view.oid] ?? FollowedView(key: view.key, firstRound: state.startedRound + 1)
+            (followed.userCount, followed.isStreamed) = (followed.userCount + 1, true)
+            state.views[view.oid] = followed
+        }
+        _ = self.follower.requestRound()
+        do { return try FollowedFeed(view, self) } catch { throw QueryError("insufficient-resources", "\(error)") }
     }
 
     package func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor {

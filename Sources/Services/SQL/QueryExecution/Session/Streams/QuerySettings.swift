@@ -122,12 +122,14 @@ extension JobDraft {
     }
 
     /// Whether the job is a stream that reads an unbounded source.
-    var isEndless: Bool { self.settings.mode != .batch && self.inputs.contains(where: \.isUnbounded) }
+    var isEndless: Bool {
+        self.settings.mode != .batch && (self.followsViews || self.inputs.contains(where: \.isUnbounded))
+    }
 
     /// Whether the job only shows the first rows of a topic that has no declared columns, and therefore ends.
     private var isPreview: Bool {
         guard self.settings.mode == .auto, self.members.count == 1, self.members[0].target == nil,
-            self.inputs.count == 1, self.inputs[0].reference.hasInferredFields,
+            !self.followsViews, self.inputs.count == 1, self.inputs[0].reference.hasInferredFields,
             (self.inputs[0].table as? StreamInputTable)?.snapshot != nil
         else { return false }
         var (plan, isLimited) = (self.members[0].query.plan, false)

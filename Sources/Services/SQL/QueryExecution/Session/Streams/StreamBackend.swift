@@ -1,3 +1,4 @@
+package import CatalogCore
 package import Columns
 package import ConnectorKit
 package import Engine
@@ -23,6 +24,15 @@ package protocol PlannedStream {
     var updatesResult: Bool { get }
     /// The indices of the sources for whose watermarks an operator waits.
     var timedSources: [Int] { get }
+    /// What the rows of a materialized view guarantee to the streams that read them.
+    var viewTraits: RowTraits { get }
+    /// Whether rows enter or leave as time passes, and whether any other expression reads the current time.
+    var followsClock: Bool { get }
+    var readsClock: Bool { get }
+    /// A function whose result changes when the passing of time has made rows enter or leave.
+    var alarmCount: @Sendable () -> Int64 { get }
+    /// The warning for a view that filters by the current time, but does not update its rows as that time passes.
+    var clockWarning: String? { get }
 
     /// Loads the tables that the stream is joined with, and creates the stream for one process.
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream

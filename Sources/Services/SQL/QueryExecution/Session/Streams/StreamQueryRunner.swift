@@ -61,6 +61,7 @@ struct StreamQueryRunner: StatementComponent {
         let warnings = planned.explained.warnings.map { self.text.warning($0, at: draft.members[0].offset) }
         guard let output else {
             self.progress.findings.streams.append(planned.explained)
+            self.progress.plannedStream = planned
             self.progress.findings.streamWarnings += warnings
             return
         }
@@ -106,17 +107,20 @@ struct StreamQueryRunner: StatementComponent {
         let id = JobID.random()
         let source = self.text.displayed
         let usesEventTime = draft.inputs.contains { $0.reference.watermark != nil }
+        let readsViews = draft.followsViews
         let view = self.text.view.map {
-            ViewStreamOptions(
+            var view = ViewStreamOptions(
                 freshness: $0.freshness,
                 expiresRows: $0.retain != nil,
                 timedSources: planned.timedSources,
                 requests: options.streaming.catchUps
             )
+            (view.alarmCount, view.lastingWarning) = (planned.alarmCount, planned.clockWarning)
+            return view
         }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
             var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
-            (run.warn, run.view, run.usesEventTime) = (warn, view, usesEventTime)
+            (run.warn, run.view, run.usesEventTime, run.readsViews) = (warn, view, usesEventTime, readsViews)
             run.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
             var distribution = distribution
             distribution?.settings.incarnation = incarnation
@@ -172,6 +176,13 @@ struct StreamQueryRunner: StatementComponent {
     ) throws(QueryError) -> StreamDistribution? {
         let processCount = min(self.options.settings.workerCount ?? 1, resources.parallelism)
         guard processCount > 1 else { return nil }
+        guard !draft.followsViews else {
+            throw QueryError(
+                "unsupported",
+                "a stream that reads a materialized view runs in one process",
+                help: "submit it with --workers 1"
+            )
+        }
         if WorkerPlan.tableBytes(of: draft) > WorkerPlan.tableBytesLimit { throw WorkerPlan.tablesTooLarge }
         var description = self.request.description(ofJob: planned.explained.name)
         description.plan = WorkerPlan.encoded(

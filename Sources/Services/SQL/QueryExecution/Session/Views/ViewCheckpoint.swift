@@ -44,6 +44,15 @@ package struct ViewCheckpoint: Sendable {
     /// The newest request to catch up that the checkpoint satisfies, or 0.
     package var token: Int64 { self.input.token }
 
+    /// The time in milliseconds since 1970 at which the rows may last have changed.
+    package var changedAt: Int64 { self.input.changedAt ?? self.manifest.createdAt }
+
+    /// The watermark of the rows in milliseconds, or the lowest number if they have none.
+    package var watermark: Int64 {
+        let stage = self.manifest.pieces.first { ViewSummary(name: $0.name) != nil }?.owner.operatorID ?? ""
+        return self.manifest.stageWatermarks.filter { $0.key.hasPrefix(stage + "<") }.values.min() ?? .min
+    }
+
     /// The reason why the rows may be wrong, if there is one.
     package var doubt: String? { self.input.doubt }
 

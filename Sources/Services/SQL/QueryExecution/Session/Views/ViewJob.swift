@@ -5,7 +5,21 @@ internal import ViewSnapshots
 
 /// The settings of a job that maintains a materialized view, which the first line of its script records.
 package struct ViewJob: Hashable, Sendable {
-    private static let marker = "-- weir:view 1 "
+    /// The rules that a script opts into, so that the views of earlier releases keep their plans.
+    package struct Rules: OptionSet, Hashable, Sendable {
+        package let rawValue: Int64
+
+        /// Other materialized views are read as streams.
+        package static let followsViews = Rules(rawValue: 2)
+
+        /// Comparisons with the current time are updated as it passes.
+        package static let followsClock = Rules(rawValue: 4)
+
+        package init(rawValue: Int64) { self.rawValue = rawValue }
+    }
+
+    /// The start of a script without rules, and of one with rules, which earlier releases do not accept as a view.
+    private static let markers = ["-- weir:view 1 ", "-- weir:view 2 "]
     private static let lineLimit = 32 << 10
     private static let nameLimit = 256
     private static let freshnessRange: ClosedRange<Int64> = 100...86_400_000
@@ -16,6 +30,7 @@ package struct ViewJob: Hashable, Sendable {
 
     /// Whether the query runs as a batch job even if it reads an unbounded table.
     package var isBatch = false
+    package var rules: Rules = []
 
     /// The checkpoint interval in milliseconds.
     package var freshness: Int64 = 500
@@ -31,13 +46,13 @@ package struct ViewJob: Hashable, Sendable {
 
     /// Reads the settings from a script, or returns nil if it is not that of a view.
     package init?(script: [UInt8]) {
-        guard script.starts(with: Self.marker.utf8) else { return nil }
-        let line = script.prefix(Self.lineLimit).dropFirst(Self.marker.utf8.count).prefix { $0 != UInt8(ascii: "\n") }
+        guard let marker = Self.markers.first(where: { script.starts(with: $0.utf8) }) else { return nil }
+        let line = script.prefix(Self.lineLimit).dropFirst(marker.utf8.count).prefix { $0 != UInt8(ascii: "\n") }
         let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 1, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
         let numbers = fields[0].split(separator: ",").map { Int64($0) ?? -1 }
         guard fields.count == 2, numbers.count >= 4, numbers.allSatisfy({ $0 >= 0 }) else { return nil }
-        (self.name, self.isBatch) = (fields[1], numbers[0] == 1)
+        (self.name, self.isBatch, self.rules) = (fields[1], numbers[0] & 1 == 1, Rules(rawValue: numbers[0] & ~1))
         self.freshness = min(max(numbers[1], Self.freshnessRange.lowerBound), Self.freshnessRange.upperBound)
         self.maxBytes = min(numbers[2], Self.sizeRange.upperBound)
         self.retain = numbers[3] == 0 ? nil : min(numbers[3], Self.retentionRange.upperBound)
@@ -46,14 +61,16 @@ package struct ViewJob: Hashable, Sendable {
 
     /// The text with which the script starts.
     package var header: String {
-        let numbers: [Int64] = [self.isBatch ? 1 : 0, self.freshness, self.maxBytes, self.retain ?? 0]
+        let numbers: [Int64] = [
+            (self.isBatch ? 1 : 0) | self.rules.rawValue, self.freshness, self.maxBytes, self.retain ?? 0,
+        ]
         let fields = numbers.map { String($0) } + self.orderBy.map { String($0) }
         // A line break in the name would end the comment.
         let name = String(
             decoding: self.name.utf8.prefix(Self.nameLimit).map { max($0, UInt8(ascii: " ")) },
             as: UTF8.self
         )
-        return "\(Self.marker)\(fields.joined(separator: ",")) \(name)\n"
+        return "\(Self.markers[self.rules.isEmpty ? 0 : 1])\(fields.joined(separator: ",")) \(name)\n"
             + (self.isBatch ? "SET mode = 'batch';\n" : "")
     }
 
@@ -94,7 +111,7 @@ package struct ViewJob: Hashable, Sendable {
         QueryError(
             "limit-exceeded",
             "the materialized view \(self.name) is larger than its max_size of \(MemorySize.text(of: self.maxBytes))",
-            help: "raise the option max_size, or select fewer rows or columns"
+            help: "raise it with ALTER MATERIALIZED VIEW … SET (max_size = '…'), or select fewer rows or columns"
         )
     }
 

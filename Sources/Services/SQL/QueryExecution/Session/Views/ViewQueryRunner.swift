@@ -1,7 +1,6 @@
 internal import CatalogCore
 package import Columns
 internal import Expressions
-internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
 package import QueryPlan
@@ -21,25 +20,15 @@ extension QueryOptions {
     {
         self.viewTables = { view throws(QueryError) in try table(view.name, view.definition.fields) }
     }
-}
 
-extension QuerySession {
-    /// Binds and plans the script of a materialized view without running it.
-    package func planView(
-        _ script: [UInt8],
-        cancellation: QueryCancellation
-    ) throws(QueryError) -> (fields: [Field], isStream: Bool, warnings: [QueryError]) {
-        let text = QueryText(SourceFile(name: "view.sql", bytes: script), parameters: self.options.parameters)
-        let run = StatementRun(self, text: text, output: nil, cancellation: cancellation)
-        try DeepStack.run {
-            Result { () throws(QueryError) in try run.execute(try text.statements(), combinesWrites: true) }
-        }.get()
-        guard let fields = run.progress.findings.viewFields else {
-            let message = "the plan of a materialized view must not depend on the data"
-            throw QueryError("unsupported", message, help: run.progress.findings.warning?.help ?? "")
+    /// Returns the present rows of a materialized view.
+    package func viewRows(named name: String, _ fields: [Field]) throws(QueryError) -> any Table {
+        var view = StoredObject(.materializedView, name: name, Definition(text: ""))
+        view.definition.fields = fields
+        guard let table = try self.viewTables?(view) else {
+            throw QueryError("undecided", "the materialized view '\(name)' can be read only on its cluster")
         }
-        let streams = run.progress.findings.streams
-        return (fields, !streams.isEmpty, streams.flatMap(\.warnings))
+        return table
     }
 }
 
@@ -53,7 +42,7 @@ struct ViewQueryRunner: StatementComponent {
     func run(_ view: ViewJob, _ draft: JobDraft) throws(QueryError) {
         var draft = draft
         draft.members[0].query.plan = draft.members[0].query.plan.unsorted
-        self.batches.progress.findings.viewFields = draft.members[0].query.fields
+        self.batches.progress.viewDraft = draft
         guard draft.settings.stateTimeToLive == nil else {
             throw QueryError(
                 "unsupported",

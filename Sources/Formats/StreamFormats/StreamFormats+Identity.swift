@@ -1,0 +1,73 @@
+package import Columns
+internal import ConnectorKit
+internal import CoreTypes
+package import SQLBinder
+internal import TableFormats
+internal import TableKit
+
+/// The options of a table that decide which rows it has, without those that only decide how they are reached.
+package struct TableIdentity: Hashable, Sendable {
+    let connector: String
+    let paths: [String]
+    let format: String?
+    let options: [String: TableOption]
+    let messages: MessageSettings
+    let follows: Bool
+
+    /// Whether a column's name selects its values, so that its position does not matter.
+    package let matchesNames: Bool
+}
+
+extension StreamFormats {
+    /// The options for addresses and timeouts, and the endings of those for credentials.
+    private static let accessOptions: Set = [
+        "brokers", "group", "registry", "url", "timeout", "oauth2_server_uri",
+    ]
+    private static let credentialEndings = ["user", "password", "token", "secret", "credential"]
+
+    /// The properties of a Kafka client that change which messages it reads.
+    private static let readingProperties: Set = ["properties.isolation.level", "properties.auto.offset.reset"]
+
+    package func identity(of reference: TableReference) throws(QueryError) -> TableIdentity {
+        let options = try self.options(of: reference)
+        func isKept(_ name: String) -> Bool {
+            let isProperty =
+                options.hasMessages && name.hasPrefix("properties") && !Self.readingProperties.contains(name)
+            let key = name.replacing("-", with: "_")
+            return !isProperty && !Self.accessOptions.contains(key)
+                && !Self.credentialEndings.contains(where: key.hasSuffix)
+        }
+        let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
+        return TableIdentity(
+            connector: options.connector.declarations.first?.name ?? options.connector.name,
+            paths: options.paths,
+            format: options.isUnbounded ? format : options.format,
+            options: options.rest.filter { isKept($0.key) },
+            messages: options.messages.keepingFormatOptions(where: isKept),
+            follows: options.follows,
+            matchesNames: options.traits.hasTypedRows
+                || options.isUnbounded && (format == "json" || options.hasAddedFormat)
+        )
+    }
+
+    /// Returns the name of the log whose transactions change a table, or nil if its source has no transactions.
+    package func transactionLog(of reference: TableReference) throws(QueryError) -> String? {
+        guard let connector = self.formats.connector(of: reference).typed, try self.isStreamOnly(reference) else {
+            return nil
+        }
+        let call = try self.options(of: reference).checkedCall(as: .batchSource)
+        return (try? connector.makeSource(call))?.capabilities.transactions?.group
+    }
+
+    /// Returns the reference by which a batch query reads the present rows of followed files, or nil for other tables.
+    package func presentFiles(of reference: TableReference) throws(QueryError) -> TableReference? {
+        let options = try self.options(of: reference)
+        guard options.follows, !options.isDebezium else { return nil }
+        var plain = try self.batchReference(reference)
+        let format = options.format ?? Self.format(ofPath: options.paths.first)
+        plain.format = format
+        plain.options["hive_partitioning"] = plain.options.removeValue(forKey: "folders")
+        if format != "json", plain.options["header"] == nil { plain.options["header"] = TableOption(.text("true")) }
+        return plain
+    }
+}

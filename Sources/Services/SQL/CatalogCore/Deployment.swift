@@ -1,0 +1,118 @@
+package import Columns
+
+/// The changes that one definition makes to an object and to everything that depends on it.
+///
+/// Source: docs/decisions/0180-a-change-keeps-the-state-whose-meaning-is-unchanged.md
+package struct Deployment: Sendable {
+    package enum Action: Sendable {
+        case keep
+        case create(StoredObject)
+        /// Replaces the definition of a table, a plain view or a function.
+        case define(Definition)
+        /// Gives the generation with the same ID another definition, script and options, with which it keeps its rows.
+        case alter(Generation)
+        case rebuild(Generation)
+    }
+
+    package struct Step: Sendable {
+        package let key: ObjectKey
+        package let action: Action
+        package let reason: String
+
+        package init(_ key: ObjectKey, _ action: Action, because reason: String = "") {
+            (self.key, self.action, self.reason) = (key, action, reason)
+        }
+    }
+
+    /// The step of the defined object, followed by those of its dependents in the order of their dependencies.
+    package var steps: [Step]
+
+    package init(_ steps: [Step]) { self.steps = steps }
+}
+
+extension Generation {
+    private func flag(_ name: String) -> Bool { self.notes[name] != nil }
+
+    /// The IDs of the pending generations of other views that must become current before this one starts.
+    package var awaited: [String] {
+        get { self.notes["awaited"]?.split(separator: " ").map { String($0) } ?? [] }
+        set { self.notes["awaited"] = newValue.isEmpty ? nil : newValue.joined(separator: " ") }
+    }
+
+    /// Whether the script or the parallelism has changed since the generation was created.
+    package var isRevised: Bool {
+        get { self.flag("revised") }
+        set { self.notes["revised"] = newValue ? "" : nil }
+    }
+
+    /// Whether the script has definitions that the catalog has replaced with ones of another meaning.
+    package var isOutdated: Bool {
+        get { self.flag("outdated") }
+        set { self.notes["outdated"] = newValue ? "" : nil }
+    }
+
+    /// Whether the first generation of a view has failed, and is about to be discarded together with it.
+    package var hasFailed: Bool { self.flag("failed-at") }
+
+    /// Whether a definition has started the generation, and not a refresh.
+    var isRequested: Bool {
+        get { self.flag("requested") }
+        set { self.notes["requested"] = newValue ? "" : nil }
+    }
+
+    fileprivate mutating func adopt(_ other: Generation) {
+        if self.script != other.script || self.options.parallelism != other.options.parallelism {
+            self.isRevised = true
+        }
+        (self.script, self.definition, self.options) = (other.script, other.definition, other.options)
+        self.isOutdated = false
+    }
+}
+
+extension CatalogState {
+    /// Applies a deployment that was planned in the state `base`, unless anything that it involves has changed since.
+    package mutating func apply(_ deployment: Deployment, plannedIn base: CatalogState) throws(QueryError) {
+        guard let root = deployment.steps.first?.key else { return }
+        var future = base
+        for step in deployment.steps { future.perform(step, isRoot: step.key == root) }
+        let changed = deployment.steps.map(\.key) + (self.dependents(of: root) + base.dependents(of: root)).map(\.key)
+        for key in Self.closure(of: changed, { future[$0]?.requirements ?? [] }) {
+            let (own, old) = (self[key], base[key])
+            guard self.contains(key) == base.contains(key), own?.oid == old?.oid, own?.definition == old?.definition,
+                own?.replacement?.id == old?.replacement?.id, own?.current?.script == old?.current?.script
+            else { throw Self.outdated }
+        }
+        if self[root] == nil { try self.checkLimits(root, bytes: 0, limit: 0) }
+        for step in deployment.steps { self.perform(step, isRoot: step.key == root) }
+    }
+
+    /// Performs a step as if its generation had been built at once.
+    package mutating func assume(_ step: Deployment.Step) {
+        self.perform(step, isRoot: true)
+        if let pending = self[step.key]?.replacement { self.promote(pending.id, of: step.key) }
+    }
+
+    private mutating func perform(_ step: Deployment.Step, isRoot: Bool) {
+        if case .create(var object) = step.action {
+            (object.oid, self.nextOID) = (self.nextOID, self.nextOID + 1)
+            return self[step.key] = object
+        }
+        guard var object = self[step.key] else { return }
+        switch step.action {
+        case .keep, .create: return
+        case .define(let definition): object.definition = definition
+        case .alter(let generation) where generation.id == object.replacement?.id: object.pending?.adopt(generation)
+        case .alter(let generation):
+            // An unfinished replacement is no longer wanted, whereas a refresh continues.
+            if object.replacement != nil { object.pending = nil }
+            object.current?.adopt(generation)
+            object.pending?.adopt(generation)
+        case .rebuild(let generation):
+            object.pending = generation
+            object.pending?.isRequested = true
+            if !isRoot { object.current?.isOutdated = true }
+        }
+        object.definition = (object.current ?? object.pending)?.definition ?? object.definition
+        if object != self[step.key] { self[step.key] = object }
+    }
+}

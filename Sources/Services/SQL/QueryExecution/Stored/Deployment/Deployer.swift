@@ -1,0 +1,183 @@
+internal import CatalogCore
+internal import Columns
+internal import CoreTypes
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import SQLBinder
+internal import SQLSyntax
+
+/// The storing of a definition, and the wait for the views that it builds or restarts.
+struct Deployer: StatementComponent {
+    /// A function that binds the definition in a state of the catalog, or only names it if nothing is to be changed.
+    typealias Bind = (CatalogState) throws(QueryError) -> (key: ObjectKey, bound: DefinitionBuilder.Bound?)
+
+    let builder: DefinitionBuilder
+    var request: StatementRequest { self.builder.request }
+    private var server: ServerCatalog { self.builder.server }
+
+    /// The number of times that a definition is bound while other statements change its inputs.
+    private static let bindingLimit = 3
+
+    /// Stores a definition.
+    ///
+    /// If `repairs` is true, an unchanged view is rebuilt if it has failed or may be wrong.
+    func deploy(repairs: Bool, replaces: Bool, rebuilding: String? = nil, _ bind: Bind) throws(QueryError) {
+        let (deployment, base, state) = try self.store(rebuilding: rebuilding, bind)
+        if let dryRun = self.server.dryRun { dryRun.record(deployment, base, state) }
+        var isStarted = false
+        for step in deployment.steps {
+            guard let view = state[step.key], view.kind == .materializedView else { continue }
+            if let pending = view.replacement, view.current == nil || replaces {
+                isStarted = true
+                try self.wait(for: pending, of: view, isDependent: step.key != deployment.steps[0].key)
+            } else if let current = view.current, current.isStreaming, case .alter = step.action,
+                (current.script, current.options.parallelism) != (
+                    base[step.key]?.current?.script, base[step.key]?.current?.options.parallelism
+                )
+            {
+                isStarted = true
+                if self.server.dryRun == nil {
+                    try self.server.views.waitForRestart(of: view, cancellation: self.cancellation)
+                }
+            }
+        }
+        guard repairs, !isStarted, let view = state[deployment.steps[0].key], view.current != nil, view.pending == nil,
+            self.server.dryRun?.hasStarted(view.key) != true, let repair = try self.server.views.repair(of: view)
+        else { return }
+        do { try self.deploy(repairs: false, replaces: true, rebuilding: repair.reason, bind) } catch {
+            // A script that repeats its definitions must not fail because a working view has dropped a record.
+            guard !repair.isRequired, error.code == "not-ready" else { throw error }
+            self.notify("\(error.message); the view keeps its rows")
+        }
+    }
+
+    private func wait(for pending: Generation, of view: StoredObject, isDependent: Bool) throws(QueryError) {
+        guard self.server.dryRun == nil else {
+            try self.server.store.update { _ = $0.promote(pending.id, of: view.key) }
+            return
+        }
+        do {
+            try self.server.views.wait(for: pending.id, of: view, cancellation: self.cancellation, warn: self.notify)
+        } catch {
+            var error = error
+            if isDependent, error.code == "not-ready" {
+                error.help =
+                    "the new definition is stored, and '\(view.name)' keeps its rows; correct the cause and repeat the statement"
+            }
+            throw error
+        }
+    }
+
+    private func store(
+        rebuilding: String?,
+        _ bind: Bind
+    ) throws(QueryError) -> (Deployment, base: CatalogState, CatalogState) {
+        var attempt = 1
+        while true {
+            let base = try self.server.store.latest()
+            do throws(QueryError) {
+                let (key, bound) = try bind(base)
+                guard let bound else { return (Deployment([.init(key, .keep)]), base, base) }
+                let planner = try DeploymentPlanner(bound, in: base, rebuilding: rebuilding, self.builder)
+                guard !self.cancellation.isCancelled else { throw .cancelled }
+                let state = try self.server.store.update { state throws(QueryError) in
+                    try state.apply(planner.deployment, plannedIn: base)
+                }
+                planner.warnings.forEach(self.notify)
+                return (planner.deployment, base, state)
+            } catch {
+                guard error == CatalogState.outdated, attempt < Self.bindingLimit else { throw error }
+                attempt += 1
+            }
+        }
+    }
+
+    // MARK: ALTER
+
+    func alter(_ syntax: AlterationSyntax, _ statement: Statement, key: ObjectKey) throws(QueryError) {
+        let isRebuild = if case .rebuild = syntax.change { true } else { false }
+        try self.deploy(repairs: false, replaces: true, rebuilding: isRebuild ? "the statement asks for it" : nil) {
+            base throws(QueryError) in
+            guard var object = base[key] else { throw CatalogState.outdated }
+            object.definition = object.replacement?.definition ?? object.definition
+            let (text, written) = (
+                DefinitionText(object.definition.text),
+                { String(decoding: statement.source[$0 as Range<Int>], as: UTF8.self) }
+            )
+            var added: Name?
+            switch syntax.change {
+            case .rebuild: break
+            case .set(let options):
+                object.definition.text = text.withOptions(options.map { written($0.range) }) { name in
+                    !options.contains { $0.name.key == name }
+                }
+            case .reset(let names):
+                object.definition.text = text.withOptions([]) { name in !names.contains { $0.key == name } }
+            case .addColumn(let name, let range, let isOptional):
+                if isOptional, object.definition.fields.contains(where: { $0.name.lowercased() == name.key }) {
+                    return (key, nil)
+                }
+                (object.definition.text, added) = (text.addingColumn(written(range)), name)
+            }
+            let bound = try statement.relocating { () throws(QueryError) in
+                let visible = syntax.isView ? object.definition.dependencies : nil
+                return try self.builder.rebind(
+                    object,
+                    in: base,
+                    seeing: visible,
+                    keepsSchema: added == nil,
+                    warns: true
+                )
+            }
+            guard let added, !bound.object.definition.fields.contains(where: { $0.name.lowercased() == added.key })
+            else {
+                return (key, bound)
+            }
+            let message = "the columns of \(object.title) come from its source, which has no column '\(added.text)'"
+            throw QueryError("unknown-column", message, help: "add it to the source first", at: added.range)
+        }
+    }
+}
+
+extension DefinitionBuilder {
+    /// Binds the text of a stored object again, in a session that has the settings under which it was written.
+    func rebind(
+        _ object: StoredObject,
+        in state: CatalogState,
+        seeing visible: [Definition.Dependency]?,
+        keepsSchema: Bool = true,
+        warns: Bool = false
+    ) throws(QueryError) -> Bound {
+        let observer: any RunObserver = warns ? self.session.observer : SilentObserver()
+        let session = QuerySession(options: self.options, connectors: self.session.connectors, observer: observer)
+        (session.server, session.settings.mode) = (self.server, .auto)
+        session.catalog.dialect = try Dialect(named: object.definition.settings[Dialect.setting] ?? "weir")
+        if let zone = object.definition.settings["timezone"] {
+            try session.settings.set("timezone", to: zone, zones: session.zones)
+        }
+        if !object.definition.searchPath.isEmpty {
+            session.catalog.environment.searchPath = object.definition.searchPath
+        }
+        let limits = ((object.replacement ?? object.current)?.script ?? "").split(separator: "\n").prefix(5)
+        if let limit = limits.first(where: { $0.hasPrefix("SET recursion_limit = ") }).flatMap({
+            Int($0.filter(\.isNumber))
+        }) {
+            session.catalog.environment.recursionLimit = limit
+        }
+        let text = QueryText(SourceFile(name: object.name, text: object.definition.text), parameters: [:])
+        let request = StatementRequest(session, text: text, results: .columns, cancellation: self.cancellation)
+        var copy = StoredObject(object.kind, name: object.name, object.definition)
+        copy.definition.traits = nil
+        return try DefinitionBuilder(resolver: StatementResolver(request), server: self.server)
+            .bind(copy, try text.statements()[0], in: state, seeing: visible, keepsSchema: keepsSchema)
+    }
+}
+
+/// An observer that drops the warnings about a dependent, which its author has already seen.
+private final class SilentObserver: RunObserver {
+    func log(_ level: LogLevel, _ message: String) {}
+    func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {}
+    func jobEnded(_ summary: JobSummary) {}
+    func printLine(_ line: [UInt8]) {}
+}

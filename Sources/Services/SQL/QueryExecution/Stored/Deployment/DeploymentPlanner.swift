@@ -1,0 +1,196 @@
+internal import CatalogCore
+package import Columns
+internal import JobsCore
+internal import SQLBinder
+internal import SQLSyntax
+internal import StreamFormats
+
+/// The decision which views keep their state and which are rebuilt, when one definition changes.
+///
+/// Each dependent is bound again in the catalog as it will be, so that a change that breaks it or costs it its history
+/// is refused before anything is stored.
+struct DeploymentPlanner: StatementComponent {
+    private let builder: DefinitionBuilder
+    private let base: CatalogState
+    private var future: CatalogState
+    private(set) var deployment = Deployment([])
+
+    /// The warnings about the defined object.
+    private(set) var warnings: [String] = []
+
+    /// The objects whose earlier columns are no longer their first ones.
+    private var reshaped: Set<ObjectKey> = []
+
+    /// The ID of the generation that each rebuilt view is waiting for.
+    private var rebuilt: [ObjectKey: String] = [:]
+    var request: StatementRequest { self.builder.request }
+
+    /// Plans a definition; `rebuilding` is the reason for rebuilding it even if its meaning is unchanged.
+    init(
+        _ bound: DefinitionBuilder.Bound,
+        in base: CatalogState,
+        rebuilding: String?,
+        _ builder: DefinitionBuilder
+    ) throws(QueryError) {
+        (self.builder, self.base, self.future) = (builder, base, base)
+        try base.checkRequirements(of: bound.object)
+        guard let old = base[bound.object.key] else {
+            var object = bound.object
+            if let candidate = try bound.builder?.candidate() {
+                (object.pending, object.definition) = (candidate.generation, candidate.generation.definition)
+                self.warnings = candidate.warnings
+            }
+            self.deployment = Deployment([.init(object.key, .create(object))])
+            return
+        }
+        let first = try self.step(from: old, to: bound, rebuilding: rebuilding, cause: nil)
+        self.add(first)
+        let isUnchanged = if case .keep = first.action { self.rebuilt.isEmpty } else { false }
+        for dependent in base.dependents(of: old.key) {
+            guard !self.cancellation.isCancelled else { throw .cancelled }
+            // A repeated statement completes the rebuilds that an earlier one has left.
+            guard !isUnchanged || dependent.current?.isOutdated == true || !self.rebuilt.isEmpty else { continue }
+            self.add(try self.step(ofDependent: dependent, after: old))
+        }
+    }
+
+    private mutating func add(_ step: Deployment.Step) {
+        self.deployment.steps.append(step)
+        self.future.assume(step)
+        guard let old = self.base[step.key], let new = self.future[step.key] else { return }
+        if old.kind == .function
+            ? new.definition.fields != old.definition.fields : !new.definition.keepsColumns(of: old.definition)
+        {
+            self.reshaped.insert(step.key)
+        }
+        if let id = new.current?.id, id != old.current?.id { self.rebuilt[step.key] = id }
+    }
+
+    // MARK: Dependents
+
+    private mutating func step(
+        ofDependent old: StoredObject,
+        after root: StoredObject
+    ) throws(QueryError) -> Deployment.Step {
+        var object = old
+        object.definition = old.replacement?.definition ?? old.definition
+        let before = object.definition
+        let visible = before.dependencies.map { self.reshaped.contains($0.key) ? .init($0.key, columnCount: .max) : $0 }
+        guard old.kind == .materializedView || self.readsReshaped(old) else {
+            return .init(old.key, .keep)
+        }
+        do throws(QueryError) {
+            var bound = try self.builder.rebind(object, in: self.future, seeing: visible)
+            let fields = try before.fields.map { field throws(QueryError) in
+                if let found = bound.object.definition.fields.first(where: { $0.name == field.name }) { return found }
+                throw QueryError("unknown-column", "it would lose its column '\(field.name)'")
+            }
+            guard old.kind == .view else { return try self.step(from: old, to: bound, rebuilding: nil, cause: root) }
+            // A plain view changes at once, whereas the materialized views that it reads change when they are ready.
+            let waits = self.future.expansion(of: [old.key]).contains { self.rebuilt[$0] != nil }
+            guard !waits || fields.map(\.type) == before.fields.map(\.type) else {
+                throw QueryError("type-mismatch", "the types of its columns would change")
+            }
+            bound.object.definition.fields = fields
+            bound.object.definition.dependencies = bound.object.definition.dependencies.map { new in
+                .init(
+                    new.key,
+                    columnCount: max(
+                        new.columnCount,
+                        waits ? before.dependencies.first { $0.key == new.key }?.columnCount ?? 0 : 0
+                    )
+                )
+            }
+            return .init(old.key, .define(bound.object.definition), because: "\(root.title) has changed")
+        } catch {
+            guard error.cause == .query, error.code != "not-ready" else {
+                throw QueryError(error.code, error.message, help: error.help, cause: error.cause)
+            }
+            throw QueryError(
+                "dependent-objects",
+                "cannot change \(root.title), because that would break \(old.title): \(error.message)",
+                help: "change or drop '\(old.name)' first"
+            )
+        }
+    }
+
+    /// Returns whether an object is a plain view below which columns have been changed, removed or moved.
+    private func readsReshaped(_ view: StoredObject) -> Bool {
+        view.kind == .view && self.future.expansion(of: [view.key]).contains(where: self.reshaped.contains)
+    }
+
+    // MARK: One object
+
+    private mutating func step(
+        from old: StoredObject,
+        to bound: DefinitionBuilder.Bound,
+        rebuilding: String?,
+        cause: StoredObject?
+    ) throws(QueryError) -> Deployment.Step {
+        guard let builder = bound.builder else {
+            let isSame = bound.object.definition == old.definition
+            return isSame
+                ? .init(old.key, .keep)
+                : .init(old.key, .define(bound.object.definition), because: "its definition differs")
+        }
+        let live = [old.replacement, old.current].compactMap(\.self).filter {
+            $0.id == old.current?.id || !$0.hasFailed
+        }
+        var reason = rebuilding ?? self.rebuiltInput(of: live.first)
+        if let pending = old.replacement, Set(pending.awaited).isSuperset(of: self.awaited(by: pending)) {
+            reason = rebuilding
+        }
+        for generation in live where reason == nil {
+            if let step = try ViewRevision(builder, of: generation, in: old).step() { return step }
+        }
+        var candidate = try builder.candidate()
+        candidate.generation.awaited = self.awaited(by: candidate.generation)
+        try self.checkHistory(of: old, candidate, cause: cause)
+        if cause == nil { self.warnings = candidate.warnings }
+        reason = reason ?? cause.map { "\($0.title) has changed" } ?? "its query, its order or its inputs differ"
+        return .init(old.key, .rebuild(candidate.generation), because: reason ?? "")
+    }
+
+    private func inputs(of generation: Generation) -> [StoredObject] {
+        PinnedObjects(in: Array(generation.script.utf8)).catalog.materializedViews
+    }
+
+    private func awaited(by generation: Generation) -> [String] {
+        self.inputs(of: generation).compactMap { self.rebuilt[$0.key] ?? self.future[$0.key]?.replacement?.id }
+    }
+
+    /// Returns a reason to rebuild a generation that cannot follow the replacement of a view that it reads.
+    private func rebuiltInput(of generation: Generation?) -> String? {
+        guard let generation else { return nil }
+        let input = self.inputs(of: generation).first {
+            self.rebuilt[$0.key] != nil && (!generation.isStreaming || $0.definition.traits?.onlyAppends == true)
+        }
+        return input.map { "\($0.title) is rebuilt" }
+    }
+
+    private func checkHistory(
+        of view: StoredObject,
+        _ new: GenerationBuilder.Candidate,
+        cause: StoredObject?
+    ) throws(QueryError) {
+        let server = self.builder.server
+        if cause != nil, try !server.views.supportsLayers() { throw .olderNodes }
+        guard !new.generation.options.allowsPartial, view.current?.isStreaming == true,
+            let input = try server.views.input(of: view), let loss = new.plan.lostInput(since: input, self.cancellation)
+        else { return }
+        let subject =
+            "cannot build the materialized view '\(view.name)': the new rows would be incomplete, because \(loss)"
+        let advice =
+            cause == nil
+            ? "set allow_partial = true" : "run ALTER MATERIALIZED VIEW \(view.name) SET (allow_partial = true)"
+        throw QueryError("not-ready", "\(subject); to accept that, \(advice)")
+    }
+}
+
+extension QueryError {
+    package static let olderNodes = QueryError(
+        "not-ready",
+        "cannot change the catalog: some nodes run an older version of Weir",
+        help: "upgrade them first"
+    )
+}

@@ -1,0 +1,90 @@
+internal import CatalogCore
+internal import Columns
+internal import Environment
+internal import JobsCore
+internal import Platform
+internal import QueryExecution
+internal import Synchronization
+internal import ViewSnapshots
+
+/// The feed of one materialized view in a worker, which lasts as long as that process.
+final class FollowedFeed: ViewFeed {
+    private struct Shared {
+        var state = ViewFeedState()
+        var wake: (@Sendable () -> Void)?
+    }
+
+    private let view: StoredObject
+    private let readers: ViewReaders
+    private let shared = Mutex(Shared())
+
+    /// The interval at which the view's warnings are checked, and the longest wait for a change.
+    private static let warningInterval = Duration.seconds(2)
+    private static let pauseMilliseconds: Int64 = 2_000
+
+    /// Takes over a view that is being followed.
+    init(_ view: StoredObject, _ readers: ViewReaders) throws {
+        (self.view, self.readers) = (view, readers)
+        try DetachedThread.start(name: "weir-feed") {
+            var checkedAt = Duration.zero
+            try? readers.follower.wait(QueryCancellation(), pause: Self.pauseMilliseconds) { () -> Void? in
+                self.publishVersion()
+                if readers.follower.clock.now - checkedAt >= Self.warningInterval || self.state.warning != nil {
+                    checkedAt = readers.follower.clock.now
+                    self.publishWarning()
+                }
+                return nil
+            }
+        }
+    }
+
+    var state: ViewFeedState { self.shared.withLock { $0.state } }
+    func observe(_ wake: @escaping @Sendable () -> Void) { self.shared.withLock { $0.wake = wake } }
+    func hurry() { _ = self.readers.follower.requestRound() }
+
+    private func publishVersion() {
+        let (known, round, contactAt) = self.readers.follower.state.withLock {
+            ($0.views[self.view.oid], $0.finishedRound, $0.contactAt)
+        }
+        guard let followed = known, followed.firstRound <= round else { return }
+        let wake = self.shared.withLock { shared in
+            shared.state.isDropped = followed.object == nil
+            guard let served = followed.served, let rows = served.snapshots.first else { return shared.wake }
+            let old = shared.state.version
+            // An idle view takes checkpoints too.
+            if old?.rows.runs.elementsEqual(rows.runs, by: ===) != true || old?.watermark != served.watermark
+                || old?.fields != served.fields || old?.traits != served.traits
+            {
+                shared.state.version = ViewVersion(
+                    rows,
+                    served.fields,
+                    traits: served.traits,
+                    watermark: served.watermark
+                )
+                shared.state.number += 1
+            }
+            if !followed.isBehind, followed.problem == nil, followed.job?.id == served.job {
+                shared.state.confirmedAt = contactAt
+            }
+            return shared.wake
+        }
+        wake?()
+    }
+
+    private func publishWarning() {
+        var warning: String?
+        do throws(QueryError) {
+            guard var current = self.readers.follower.state.withLock({ $0.views[self.view.oid]?.object }) else {
+                return
+            }
+            current.current?.options.allowsStale = true
+            guard let reading = try self.readers.reading(of: current, waitsForBuild: true) else { return }
+            warning =
+                reading.warning
+                ?? self.readers.warnings(of: current).lazy.compactMap { $0.notice(about: current) }.first
+        } catch {
+            warning = error.message
+        }
+        self.shared.withLock { $0.state.warning = warning }
+    }
+}

@@ -1,0 +1,314 @@
+"""Materialized views and jobs that read views, and views whose rows enter and leave as time passes."""
+import collections
+import concurrent.futures
+import datetime
+import json
+import os
+import random
+import signal
+import time
+
+import harness
+import nodes
+import pgwire
+from harness import WEIR
+from postgres_server import Server
+from test_view_changes import OnOneNode
+from test_views import WithViews
+
+TOTALS = "CREATE OR REPLACE MATERIALIZED VIEW totals AS SELECT k, sum(v) AS s FROM t GROUP BY k"
+
+
+class WithTotals(OnOneNode):
+    def setUp(self):
+        super().setUp()
+        self.append("t", (1, 5), (2, 200))
+        self.run_all(self.table(), TOTALS)
+
+    def kill_workers(self):
+        for pid in nodes.workers_of(self.nodes):
+            os.kill(pid, signal.SIGKILL)
+
+
+class Layers(WithTotals):
+    def test_three_layers_follow_their_input_without_a_refresh(self):
+        self.run_all("CREATE MATERIALIZED VIEW large AS FROM totals WHERE s > 100",
+                     "CREATE MATERIALIZED VIEW top AS SELECT count(*) FROM large")
+
+        self.append("t", (1, 500), (2, -200), (3, 101))
+
+        self.until(lambda: self.sql.value("TABLE top") == "2", "the change arrives")
+        self.assertIn("top: equal", self.weir("verify", f"{self.schema}.top").stdout)
+
+    def test_a_refresh_includes_the_input_of_all_ancestors(self):
+        self.run_all("ALTER MATERIALIZED VIEW totals SET (freshness = '1 h')",
+                     "CREATE MATERIALIZED VIEW top WITH (freshness = '1 h') AS SELECT max(s) FROM totals")
+
+        self.append("t", (1, 500))
+
+        self.assertEqual(self.fresh("top"), [(505,)])
+
+    def test_each_change_takes_effect_once_across_restarts_and_rescaling(self):
+        self.sql.run("CREATE MATERIALIZED VIEW top AS SELECT sum(s) FROM totals")
+        for number in range(1, 4):
+            self.append("t", *[(key, 1) for key in range(5_000)])
+            self.kill_workers()
+            self.sql.run(f"ALTER MATERIALIZED VIEW top SET (parallelism = {number % 3 + 1})")
+            self.assertEqual(self.fresh("top"), [(205 + 5_000 * number,)])
+
+    def test_a_view_joins_a_stream_with_a_view(self):
+        self.append("u", (1, 1))
+        self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW joined AS SELECT k, v + s FROM u JOIN totals USING (k)")
+
+        self.append("t", (1, 10))
+        self.append("u", (2, 2))
+
+        self.assertEqual(self.fresh("joined"), [(1, 16), (2, 202)])
+
+    def test_a_replacement_reaches_a_dependent_as_a_difference(self):
+        self.sql.run("CREATE MATERIALIZED VIEW top AS SELECT sum(s) FROM totals")
+        job = self.status("top", "job")
+
+        self.sql.run(TOTALS.replace("k, sum(v)", "count(*) AS n, k, sum(v * 2)"))
+
+        self.assertEqual((self.fresh("top"), self.status("top", "job")), ([(410,)], job))
+
+    def test_a_dependent_is_rebuilt_after_an_input_whose_type_has_changed(self):
+        self.run_all("CREATE MATERIALIZED VIEW large AS FROM totals WHERE s > 100",
+                     "CREATE MATERIALIZED VIEW top AS SELECT sum(s) FROM large")
+
+        self.sql.run(TOTALS.replace("sum(v)", "sum(v * 1.5)"))
+
+        self.assertEqual(self.sql.value("TABLE top"), "300.0")
+
+    def test_a_view_of_appended_rows_is_rebuilt_with_the_views_that_rely_on_them(self):
+        rows = "CREATE OR REPLACE MATERIALIZED VIEW kept AS FROM t WHERE v > {}"
+        self.append("t", *[(7, 7)] * 3_000)
+        self.run_all(rows.format(0), "CREATE MATERIALIZED VIEW top AS SELECT min(v), count(*) FROM kept")
+        self.assertEqual(self.fresh("top"), [(5, 3_002)])
+
+        self.sql.run(rows.format(100))
+
+        self.assertEqual(self.fresh("top"), [(200, 1)])
+
+    def test_a_window_closes_with_the_watermark_of_its_input(self):
+        self.append("e", (1, 1_000), (1, 2_000))
+        self.run_all(self.table("e", "k INT, v BIGINT, ts AS to_timestamp(v), WATERMARK FOR ts AS ts"),
+                     "CREATE MATERIALIZED VIEW events AS SELECT k, ts FROM e",
+                     "CREATE MATERIALIZED VIEW hours AS SELECT count(*) FROM tumble(events, ts, INTERVAL '1 hour') GROUP BY window_start")
+        self.assertEqual(self.fresh("hours"), [])
+
+        self.append("e", (1, 4_000))
+
+        self.assertEqual(self.fresh("hours"), [(2,)])
+
+    def test_a_failed_view_is_named_by_its_dependents_only(self):
+        self.append("u", (1, 1))
+        self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW broken AS SELECT 10 // v AS q FROM u",
+                     "CREATE MATERIALIZED VIEW above AS SELECT sum(q) FROM broken", "CREATE MATERIALIZED VIEW other AS FROM totals")
+
+        self.append("u", (1, 0))
+
+        self.until(lambda: f"'{self.schema}.broken'" in (self.status("above", "error") or ""), "the status names the input")
+        self.assertEqual((self.sql.value("TABLE above"), self.status("other", "health")), ("10", "healthy"))
+
+    def test_a_view_follows_the_refreshes_of_a_batch_view(self):
+        path = self.write("prices.csv", "v\n2\n")
+        self.run_all(f"CREATE MATERIALIZED VIEW prices AS FROM '{path}'", "CREATE MATERIALIZED VIEW top AS SELECT max(v) FROM prices")
+
+        path.write_text("v\n3\n")
+        self.sql.run("REFRESH MATERIALIZED VIEW prices")
+
+        self.until(lambda: self.sql.value("TABLE top") == "3", "the refresh arrives")
+
+    def test_a_definition_that_cannot_be_a_stream_warns_while_it_is_behind(self):
+        self.sql.run("""CREATE MATERIALIZED VIEW steps AS WITH RECURSIVE r(n) AS (SELECT k FROM totals
+            UNION SELECT n + 1 FROM r WHERE n < 3) SELECT count(*) FROM r""")
+        self.assertEqual(self.status("steps", "kind"), "batch")
+
+        self.append("t", (0, 1))
+
+        self.until(lambda: self.sql.value("TABLE steps") == "3" and "has had input" in str(self.sql.notices), "reads warn")
+        self.assertEqual((self.fresh("steps"), self.status("steps", "error")), ([(4,)], None))
+
+    def test_two_paths_from_one_view_need_consent_if_one_cannot_be_expanded(self):
+        self.append("u", (1, 1))
+        self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW mixed AS SELECT k, v + s AS x FROM u JOIN totals USING (k)")
+        create = "CREATE MATERIALIZED VIEW both_paths {} AS SELECT x + s FROM mixed JOIN totals USING (k) JOIN u USING (k)"
+
+        self.refuses(create.format(""), "0A000", "transaction in one before the other")
+
+        self.sql.run(create.format("WITH (allow_skew = true)"))
+        self.assertEqual(self.fresh("both_paths"), [(11,)])
+
+    def test_the_number_of_layers_is_limited(self):
+        layers = "".join(f"CREATE MATERIALIZED VIEW v{n + 1} AS FROM v{n};" for n in range(16))
+        path = self.write("deep.sql", f"SET search_path = {self.schema}; CREATE MATERIALIZED VIEW v0 AS FROM t; {layers}")
+
+        lines = self.weir("check", path, check=False).stdout.splitlines()
+
+        self.assertEqual([line.split()[3] for line in lines], ["created"] * 16 + ["refused"])
+
+    def test_a_job_writes_the_changes_of_a_view_to_a_database(self):
+        server = self.enterContext(Server())
+        server.sql("CREATE TABLE sums (k int PRIMARY KEY, s bigint)")
+        self.submit("sums.sql", f"""CREATE TABLE sums WITH (connector = 'postgres', url = '{server.url()}', table_name = 'sums');
+            INSERT INTO sums FROM {self.schema}.totals""", "--checkpoint-interval", "200ms")
+        self.until(lambda: server.sql("SELECT sum(s) FROM sums") == ["205"], "the rows arrive")
+
+        self.append("t", (1, 1))
+        self.kill_workers()
+
+        self.until(lambda: server.sql("SELECT s FROM sums ORDER BY k") == ["6", "200"], "the change arrives")
+
+
+class Time(OnOneNode):
+    def add(self, *offsets):
+        now = datetime.datetime.now(datetime.UTC)
+        with (self.folder / "t.jsonl").open("a") as file:
+            file.write("".join(json.dumps({"k": k, "ts": str(now + datetime.timedelta(seconds=k))}) + "\n" for k in offsets))
+
+    def setUp(self):
+        super().setUp()
+        self.add()
+        self.sql.run(self.table(columns="k INT, ts TIMESTAMPTZ"))
+
+    def test_rows_enter_and_leave_without_input_and_across_a_restart(self):
+        self.sql.run("CREATE MATERIALIZED VIEW recent AS SELECT k FROM t WHERE ts BETWEEN now() - INTERVAL '3 s' AND now()")
+        lines = self.connect().copy(f"COPY (SUBSCRIBE {self.schema}.recent) TO STDOUT")
+        self.batch(lines)
+
+        self.add(-60, 2, 3_600)
+
+        self.assertEqual(self.batch(lines), [("1", "2")])
+        for pid in nodes.workers_of(self.nodes):
+            os.kill(pid, signal.SIGKILL)
+        self.assertEqual(self.batch(lines), [("-1", "2")])
+
+    def test_each_form_of_comparison_gives_the_rows_of_a_query(self):
+        self.add(*[days * 86_400 + 43_200 * (days % 2) for days in range(-40, 40, 3)])
+        for test in ["ts::DATE = current_date + 2", "now() - INTERVAL '1 month' <= ts", "ts + INTERVAL '2 days' < localtimestamp",
+                     "epoch_ms(ts) >= epoch_ms(now()) - 500000000", "ts >= date_trunc('week', now()) AND k % 2 = 0"]:
+            query = f"SELECT count(*), min(k), max(k) FROM t WHERE {test}"
+
+            self.sql.run(f"CREATE OR REPLACE MATERIALIZED VIEW m AS {query}")
+
+            self.assertEqual((self.sql.query("TABLE m"), self.sql.notices), (self.sql.query(query), []), test)
+
+    def test_the_changing_rows_of_a_view_expire_too(self):
+        self.run_all("CREATE MATERIALIZED VIEW last AS SELECT count(*) AS n, max(ts) AS ts FROM t",
+                     "CREATE MATERIALIZED VIEW active AS SELECT n FROM last WHERE ts > now() - INTERVAL '3 s'")
+        self.add(-1)
+        self.add(2)
+        self.until(lambda: self.sql.query("TABLE active") == [("2",)], "the row enters")
+
+        self.until(lambda: not self.sql.query("TABLE active"), "the row leaves")
+
+    def test_reads_warn_of_a_condition_that_is_not_updated(self):
+        self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT k FROM t WHERE k = 1 OR ts > now()")
+        self.sql.notices.clear()
+
+        self.until(lambda: self.sql.query("TABLE m") == [] and "rows do not expire" in str(self.sql.notices), "reads warn")
+
+
+def evaluate(definitions, name, accounts):
+    """Returns the rows of a view of the model, which all have a unique k and a v."""
+    if name == "accounts":
+        return accounts
+    kind, number, *inputs = definitions[name]
+    left, right = (evaluate(definitions, other, accounts) for other in inputs)
+    if kind == "filter":
+        return {k: v for k, v in left.items() if v % number}
+    if kind == "join":
+        return {k: v + number * right[k] for k, v in left.items() if k in right}
+    sums = collections.Counter()
+    for k, v in [*left.items(), *right.items()]:
+        sums[k % number] += v
+    return dict(sums)
+
+
+QUERIES = {
+    "filter": "SELECT k, v FROM {1} WHERE v % {0} <> 0",
+    "join": "SELECT k, (a.v + {0} * b.v)::BIGINT AS v FROM {1} a JOIN {2} b USING (k)",
+    "union": "SELECT k % {0} AS k, sum(v)::BIGINT AS v FROM (FROM {1} UNION ALL FROM {2}) GROUP BY 1",
+}
+
+
+class RandomGraphs(WithViews):
+    """Random views over one database, with transactions, edits and kills."""
+
+    view_count, step_count = 6, 12
+
+    @classmethod
+    def start_nodes(cls):
+        return nodes.start_cluster(WEIR, cls.directory / "cluster", 3, [*nodes.SQL, "--allow-hosts", "127.0.0.1"])
+
+    def define(self, name):
+        kind, *rest = self.definitions[name]
+        statement = f"CREATE OR REPLACE MATERIALIZED VIEW {name} WITH (freshness = '100 ms') AS {QUERIES[kind].format(*rest)}"
+        with pgwire.Connection(self.nodes[0].sql_port) as connection:
+            connection.run(statement)
+
+    def transact(self):
+        accounts, statements = dict(self.states[-1]), []
+        for k in self.random.sample(range(12), 4):
+            accounts[k] = self.random.randrange(1_000)
+            statements.append(f"INSERT INTO accounts VALUES ({k}, {accounts[k]}) ON CONFLICT (k) DO UPDATE SET v = excluded.v")
+        del accounts[gone := self.random.choice(sorted(accounts))]
+        self.states.append(accounts)
+        self.server.sql(f"BEGIN; {'; '.join(statements)}; DELETE FROM accounts WHERE k = {gone}; COMMIT")
+
+    def check_reads(self):
+        """Checks that each view is its query over a whole number of transactions, and does not go back."""
+        for name in self.definitions:
+            rows = {int(k): int(v) for k, v in self.sql.query(f"TABLE {name}")}
+            matches = [number for number in range(self.seen[name], len(self.states))
+                       if any(evaluate(version, name, self.states[number]) == rows for version in self.versions)]
+            self.assertTrue(matches, f"{name} has {rows} with {self.definitions}")
+            self.seen[name] = matches[0]
+
+    def run_model(self, seed):
+        self.random, self.server, self.sql = random.Random(seed), self.enterContext(Server(max_replication_slots="20")), self.connect()
+        self.server.sql("CREATE TABLE accounts (k int PRIMARY KEY, v bigint)")
+        self.sql.run(f"CREATE TABLE accounts WITH (connector = 'postgres-cdc', url = '{self.server.url()}', table_name = 'accounts')")
+        self.states, self.definitions, self.seen = [{}], {}, collections.Counter()
+        for number in range(self.view_count):
+            inputs = self.random.choices([*self.definitions][-3:] or ["accounts"], k=2)
+            self.definitions[f"v{number}"] = (self.random.choice([*QUERIES]), self.random.randrange(2, 7), *inputs)
+            self.transact()
+            self.define(f"v{number}")
+        self.versions = [self.definitions]
+        for _ in range(self.step_count):
+            self.step()
+        for name in self.definitions:
+            self.sql.run(f"REFRESH MATERIALIZED VIEW {name}")
+        self.versions, self.seen = [self.definitions], dict.fromkeys(self.definitions, len(self.states) - 1)
+        self.check_reads()
+        self.sql.run("DROP TABLE accounts CASCADE")
+
+    def step(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            edits = []
+            if self.random.random() < 0.3:
+                kind, number, *inputs = self.definitions[name := self.random.choice([*self.definitions])]
+                self.definitions = self.definitions | {name: (kind, number + 1, *inputs)}
+                self.versions.append(self.definitions)
+                edits.append(pool.submit(self.define, name))
+            if self.random.random() < 0.4:
+                os.kill(self.random.choice(sorted(nodes.workers_of(self.nodes))), signal.SIGKILL)
+            for turn in range(1_000):
+                self.transact()
+                time.sleep(0.05)
+                self.check_reads()
+                if turn >= 3 and all(edit.done() for edit in edits):
+                    break
+            for edit in edits:
+                edit.result()
+
+    def test_every_read_is_the_query_over_whole_transactions(self):
+        self.run_model(1)
+
+    @harness.long_test
+    def test_every_read_is_the_query_over_whole_transactions_with_more_seeds(self):
+        for seed in range(2, 6):
+            self.run_model(seed)
