@@ -65,8 +65,8 @@ class SQLTypes(harness.WithDirectory):
         self.sql.run("CREATE MATERIALIZED VIEW hourly WITH (refresh = '1 h') AS SELECT code FROM changes")
         self.assertEqual(self.sql.query("TABLE hourly"), [("ab",)])
 
-    def test_a_connection_reads_the_current_rows_of_a_captured_table_in_batch_mode(self):
-        self.assertEqual(self.sql.error("TABLE changes").sqlstate, "0A000")
+    def test_a_connection_reads_the_current_rows_of_a_captured_table(self):
+        self.assertEqual(self.sql.query("SELECT code FROM changes"), [("ab",)])
         self.assertEqual(self.sql.query("SET LOCAL mode = 'batch'; SELECT code FROM changes"), [("ab",)])
 
     def test_operators_agree_on_random_documents(self):

@@ -249,8 +249,8 @@ class Failpoints(harness.WithDirectory):
                        *["--processes", str(workers)] * (workers > 1)]
             done = subprocess.run(command, env=os.environ | {"WEIR_FAILPOINT": point}, capture_output=True, text=True,
                                   timeout=WAIT_SECONDS)
-            # The run reports the loss of a worker as a failure.
-            status = 1 if point in ("part-delivered", "share-written") else -signal.SIGKILL
+            # Only workers write shares, whereas a manager that resumes delivers their parts, and reaches that point too.
+            status = 1 if point == "share-written" else -signal.SIGKILL
             self.assertEqual(done.returncode, status if point else 0, done.stderr)
         count = [WEIR, "sql", table + "SELECT count(*), count(DISTINCT k) FROM o", "--mode", "batch", "--format", "csv"]
         self.assertEqual(subprocess.run(count, capture_output=True, text=True).stdout.split()[-1], f"{rows},{rows}")
