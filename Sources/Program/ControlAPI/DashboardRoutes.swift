@@ -30,6 +30,7 @@ struct DashboardRoutes {
             File(path: "/streams.js", type: Self.script, bytes: WebAsset.bytes(of: "streams.js")),
             File(path: "/submit.js", type: Self.script, bytes: WebAsset.bytes(of: "submit.js")),
             File(path: "/trace.js", type: Self.script, bytes: WebAsset.bytes(of: "trace.js")),
+            File(path: "/graph.js", type: Self.script, bytes: WebAsset.bytes(of: "graph.js")),
         ]
     }
 

@@ -29,6 +29,9 @@ static const unsigned char dashboard_js[] = {
 static const unsigned char elements_js[] = {
 #embed "Dashboard/elements.js"
 };
+static const unsigned char graph_js[] = {
+#embed "Dashboard/graph.js"
+};
 static const unsigned char job_js[] = {
 #embed "Dashboard/job.js"
 };
@@ -73,6 +76,7 @@ static const struct {
     {"dashboard.html", dashboard_html, sizeof dashboard_html},
     {"dashboard.js", dashboard_js, sizeof dashboard_js},
     {"elements.js", elements_js, sizeof elements_js},
+    {"graph.js", graph_js, sizeof graph_js},
     {"job.js", job_js, sizeof job_js},
     {"lists.js", lists_js, sizeof lists_js},
     {"metrics.js", metrics_js, sizeof metrics_js},

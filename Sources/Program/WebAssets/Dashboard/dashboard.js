@@ -2,6 +2,7 @@
 
 import { actorView, actorsView, dataView, mapView } from "./actors.js";
 import { counted, h, patch, span } from "./elements.js";
+import { refreshGraph } from "./graph.js";
 import { followPanels, jobView } from "./job.js";
 import { jobsView, nodesView } from "./lists.js";
 import {
@@ -64,7 +65,7 @@ async function refresh() {
   if (name === "services") await refreshServices();
   if (name === "data") await refreshData();
   if (name === "map") await refreshMap(...parts);
-  if (name === "sql" || name === "relation") await refreshCatalog();
+  if (name === "sql" || name === "relation") await Promise.all([refreshCatalog(), refreshGraph()]);
   if (name !== "job") return;
   const job = await fetchJob(id);
   if (shown.id !== id) return;

@@ -2,6 +2,7 @@
 
 import { chart, isNumeric } from "./charts.js";
 import { badge, bytes, counted, duration, h } from "./elements.js";
+import { graphPanel, viewBadge } from "./graph.js";
 import { Problem, known, request } from "./node.js";
 
 const DRAFT_KEY = "weir-sql";
@@ -49,6 +50,7 @@ export function sqlView(linked, page) {
     h("div", { key: "head", class: "head" }, h("h1", {}, "SQL"),
       address ? h("code", { class: "facts" }, `psql -h ${host} -p ${address[2]} weir`) : null),
     h("div", { key: "workbench", class: "workbench" }, editorPanel(page), resultPanel(page), catalogPanel(page)),
+    graphPanel(),
   ];
 }
 
@@ -257,12 +259,6 @@ const KINDS = [
   ["materialized view", "Materialized views"], ["view", "Views"], ["table", "Tables"], ["function", "Functions"],
   ["unreadable", "Unreadable objects"],
 ];
-const BADGES = { running: "running", ready: "running", failed: "failed" };
-
-function viewBadge({ state, health }) {
-  const isSettled = BADGES[state] === "running";
-  return ["degraded", "unhealthy"].includes(health) ? badge(health, isSettled ? health : state) : badge(BADGES[state] ?? "starting", state);
-}
 
 function catalogPanel(page) {
   const all = objects().filter(({ kind }) => kind !== "schema");
