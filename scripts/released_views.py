@@ -30,8 +30,8 @@ DEFINITIONS = [
 
 
 @contextlib.contextmanager
-def connected(weir: str, folder: pathlib.Path) -> Iterator[pgwire.Connection]:
-    node = nodes.Node(os.path.abspath(weir), folder / "node", options=nodes.SQL)
+def connected(weir: str, folder: pathlib.Path, *options: str) -> Iterator[pgwire.Connection]:
+    node = nodes.Node(os.path.abspath(weir), folder / "node", options=[*nodes.SQL, *options])
     with contextlib.chdir(folder):
         node.start()
     try:

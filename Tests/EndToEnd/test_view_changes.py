@@ -3,6 +3,7 @@ import json
 import subprocess
 
 import broker
+import harness
 import nodes
 import pgwire
 from harness import WEIR
@@ -100,6 +101,20 @@ class InPlace(OnOneNode):
 
         self.assertEqual(self.fresh("m"), [(111,)])
 
+    def test_an_added_column_keeps_a_view_with_a_lambda(self):
+        self.with_history("SELECT sum(list_transform([v], x -> x + k)[1]) FROM t")
+
+        self.sql.run("ALTER TABLE t ADD COLUMN w INT")
+
+        self.assertEqual(self.fresh("m"), [(13,)])
+
+    def test_the_time_zone_of_a_session_does_not_matter_to_a_view_without_times(self):
+        self.with_history()
+
+        self.run_all("SET timezone = 'Europe/Berlin'", "CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT sum(v) AS s FROM t")
+
+        self.assertEqual(self.fresh("m"), [(11,)])
+
     def test_a_new_address_keeps_the_checkpoint(self):
         address = self.enterContext(broker.Broker(self.folder)).address
         broker.create_topic(address, "t", 1)
@@ -161,6 +176,26 @@ class Rebuilds(OnOneNode):
         self.run_all(advice, change)
         self.assertEqual(self.fresh("m"), [(10,)])
 
+    def test_changes_of_meaning_that_look_alike_are_noticed(self):
+        self.append("t", (1, 1))
+        self.sql.run(self.table())
+        for query in ["length('\u00e9' || v)", "length('e\u0301' || v)", "(v * '0'::DOUBLE)::TEXT", "(v * '-0'::DOUBLE)::TEXT"]:
+            self.sql.run(f"CREATE OR REPLACE MATERIALIZED VIEW m (s) AS SELECT {query} FROM t")
+            self.assertEqual(self.sql.query("TABLE m"), self.sql.query(f"SELECT {query} FROM t"), query)
+
+    def test_another_time_zone_rebuilds_a_view_of_times(self):
+        self.append("t", (1, 0))
+        self.sql.run(self.table())
+        for zone, hour in ("UTC", "0"), ("Asia/Tokyo", "9"):
+            self.run_all(f"SET timezone = '{zone}'", "CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT hour(to_timestamp(v)) FROM t")
+            self.assertEqual(self.sql.value("TABLE m"), hour)
+
+    def test_a_table_cannot_stop_being_followed_at_the_cost_of_history(self):
+        self.with_history()
+
+        self.refuses("ALTER TABLE t RESET (follow)", "55000", "allow_partial")
+        self.refuses("ALTER TABLE t RESET (follow, path)", "0A000", "path or connector")
+
     def test_a_change_that_would_break_a_dependent_is_refused(self):
         self.with_history()
 
@@ -221,6 +256,20 @@ class Files(OnOneNode):
         (self.folder / "t-old.jsonl").unlink()
         self.assertEqual(self.outcomes("", 5), (2, ["unchanged", "unchanged", "refused"]))
         self.assertEqual(self.outcomes(), (0, ["unchanged"] * 3))
+
+    def test_a_checked_file_cannot_end_the_dry_run(self):
+        path = self.write("ending.sql", f"SET dry_run = false; CREATE VIEW {self.schema}.p AS SELECT 1 AS x")
+
+        self.assertEqual(self.weir("check", path, check=False).returncode, 2)
+
+        self.refuses("TABLE p", "42P01", "p")
+
+    def test_a_fixture_names_a_table_with_its_schema(self):
+        fixture = self.write("one.csv", "x\n7\n")
+        text = "".join(f"CREATE SCHEMA {name}; CREATE TABLE {name}.t (x INT) WITH (path = '/none/*.csv');" for name in "ab") + "FROM a.t"
+
+        self.assertIn("7", self.local("sql", "--mode", "batch", text, "--fixture", f"a.t={fixture}").stdout)
+        self.assertIn("ambiguous", self.local("sql", "--mode", "batch", text, "--fixture", f"t={fixture}").stderr)
 
     def test_a_repeated_definition_keeps_its_dialect_unless_it_sets_one(self):
         self.append("t", (1, 3))
@@ -288,3 +337,44 @@ class Looking(OnOneNode):
         self.assertRaisesRegex(pgwire.Error, "0A000.*no snapshot", reader.run, f"TABLE {self.schema}.t")
         reader.run("ROLLBACK")
         self.assertEqual(reader.value(lookup), "2")
+
+    def test_a_foreign_table_of_postgresql_reads_a_view(self):
+        self.append("t", (1, 7))
+        self.run_all(self.table(), "CREATE MATERIALIZED VIEW m AS FROM t")
+        server = self.enterContext(Server())
+
+        rows = server.sql(f"""CREATE EXTENSION postgres_fdw;
+            CREATE SERVER weir FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '{self.alive().sql_port}', dbname 'weir');
+            CREATE USER MAPPING FOR postgres SERVER weir OPTIONS (user 'weir');
+            CREATE FOREIGN TABLE m (k int, v int) SERVER weir OPTIONS (schema_name '{self.schema}'); SELECT v FROM m WHERE k = 1""")
+
+        self.assertEqual(rows, ["7"])
+
+    def test_the_table_of_views_needs_no_schema(self):
+        self.assertEqual(self.sql.query("SELECT count(*) FROM views"), self.sql.query("SELECT count(*) FROM weir.views"))
+
+    def test_show_jobs_names_the_command(self):
+        self.refuses("SHOW JOBS", "0A000", "weir jobs")
+
+
+class Functions(harness.WithDirectory):
+    def run_sql(self, text):
+        done = subprocess.run([WEIR, "sql", "--format", "csv", "-c", text], capture_output=True, text=True)
+        return done.stdout.splitlines()[-1] if done.returncode == 0 else done.stderr
+
+    def test_a_body_in_sql_keeps_its_dialect(self):
+        self.assertEqual(self.run_sql("""SET dialect = 'postgres'; CREATE FUNCTION near(a DOUBLE) RETURNS INT
+            LANGUAGE SQL AS 'SELECT round($1)'; SET dialect = 'weir'; SELECT near(2.5), round(2.5::DOUBLE)::INT"""), "2,3")
+
+    def test_a_body_in_sql_sees_only_its_parameters(self):
+        error = self.run_sql("CREATE FUNCTION f(a INT) RETURNS INT RETURN a + b; SELECT f(1) FROM (SELECT 1 AS b)")
+
+        self.assertIn("unknown column 'b'", error)
+
+    def test_a_strict_function_returns_null_for_null(self):
+        for body in "LANGUAGE SQL RETURN 1", "LANGUAGE fluent AS '(lambda (a) 1)'":
+            self.assertEqual(self.run_sql(f"CREATE FUNCTION f(a INT) RETURNS INT STRICT {body}; SELECT f(NULL) IS NULL, f(0)"), "true,1")
+
+    def test_a_lambda_takes_and_returns_lists(self):
+        self.assertEqual(self.run_sql("""CREATE FUNCTION f(a INT[]) RETURNS TEXT[] LANGUAGE fluent AS '(lambda (a) (map str a))';
+            SELECT f([1, 2]) = ['1', '2']"""), "true")

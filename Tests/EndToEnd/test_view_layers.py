@@ -161,6 +161,24 @@ class Layers(WithTotals):
 
         self.until(lambda: server.sql("SELECT s FROM sums ORDER BY k") == ["6", "200"], "the change arrives")
 
+    def test_a_program_receives_each_change_of_a_view_once_across_a_restart(self):
+        server = self.enterContext(Server())
+        server.sql("CREATE TABLE sums (k int PRIMARY KEY, s bigint); CREATE TABLE log (s bigint)")
+        self.submit("sums.fl", f"""(define-dataflow sums
+            (source totals (stored-table "{self.schema}.totals"))
+            (flow signed totals
+              (map (lambda (c) {{:s (if (= (get c :op) "insert") (get (get c :after) :s) (- (get (get c :before) :s)))}})))
+            (sink totals (postgres-table "sums" :url "{server.url()}" :changes true))
+            (sink signed (postgres-table "log" :url "{server.url()}")))
+            (submit-job sums)""", "--checkpoint-interval", "200ms")
+        self.until(lambda: server.sql("SELECT sum(s) FROM sums") == ["205"], "the rows arrive")
+
+        self.append("t", (1, 1))
+        self.kill_workers()
+
+        self.until(lambda: server.sql("SELECT s FROM sums ORDER BY k") == ["6", "200"], "the change arrives")
+        self.until(lambda: server.sql("SELECT s FROM log ORDER BY s") == ["-5", "5", "6", "200"], "each change is logged once")
+
 
 class Time(OnOneNode):
     def add(self, *offsets):
@@ -205,10 +223,29 @@ class Time(OnOneNode):
         self.until(lambda: not self.sql.query("TABLE active"), "the row leaves")
 
     def test_reads_warn_of_a_condition_that_is_not_updated(self):
-        self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT k FROM t WHERE k = 1 OR ts > now()")
-        self.sql.notices.clear()
+        self.add(-60)
+        for query in ["SELECT k FROM t WHERE k = 1 OR ts > now()", "SELECT count(*) FILTER (WHERE ts > now()) FROM t",
+                      "SELECT k FROM t WHERE ts > (SELECT now())", "WITH c AS (SELECT now() AS n) SELECT k FROM t, c WHERE ts > n",
+                      "SELECT k FROM (SELECT *, now() AS n FROM t) WHERE ts > n", "SELECT list_filter([ts], x -> x > now()) FROM t"]:
+            self.run_all("DROP MATERIALIZED VIEW IF EXISTS m", f"CREATE MATERIALIZED VIEW m AS {query}")
+            self.sql.notices.clear()
 
-        self.until(lambda: self.sql.query("TABLE m") == [] and "rows do not expire" in str(self.sql.notices), "reads warn")
+            self.until(lambda: self.sql.run("TABLE m") and "rows do not expire" in str(self.sql.notices), f"reads of {query} warn")
+
+    def test_a_time_of_arrival_is_no_cause_for_a_warning(self):
+        self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT k, now() AS seen FROM t WHERE k > 0")
+
+        self.assertEqual(self.status("m", "health"), "healthy")
+
+    def test_rows_expire_by_the_clock_of_a_function(self):
+        self.addCleanup(self.sql.run, "DROP FUNCTION cutoff")
+        self.addCleanup(self.sql.run, "DROP MATERIALIZED VIEW m")
+        self.run_all("CREATE FUNCTION cutoff() RETURNS TIMESTAMPTZ LANGUAGE SQL AS $$ SELECT now() - INTERVAL '3 s' $$",
+                     "CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM t WHERE ts > cutoff()")
+        self.add(0)
+        self.until(lambda: self.sql.value("TABLE m") == "1", "the row enters")
+
+        self.until(lambda: self.sql.value("TABLE m") == "0", "the row leaves")
 
 
 def evaluate(definitions, name, accounts):
@@ -268,7 +305,7 @@ class RandomGraphs(WithViews):
             self.seen[name] = matches[0]
 
     def run_model(self, seed):
-        self.random, self.server, self.sql = random.Random(seed), self.enterContext(Server(max_replication_slots="20")), self.connect()
+        self.random, self.server, self.sql = random.Random(seed), self.enterContext(Server()), self.connect()
         self.server.sql("CREATE TABLE accounts (k int PRIMARY KEY, v bigint)")
         self.sql.run(f"CREATE TABLE accounts WITH (connector = 'postgres-cdc', url = '{self.server.url()}', table_name = 'accounts')")
         self.states, self.definitions, self.seen = [{}], {}, collections.Counter()

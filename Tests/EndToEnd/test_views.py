@@ -214,7 +214,8 @@ class LongViews(WithViews):
         self.sql.run(f"CREATE TABLE t WITH (connector = 'postgres-cdc', url = '{server.url(user='trusted')}', table_name = 'public.t')")
         self.sql.run("CREATE MATERIALIZED VIEW live AS SELECT sum(id) AS s FROM t")
         server.sql("ALTER ROLE trusted NOLOGIN")
-        os.kill(nodes.workers_of(self.nodes)[0], signal.SIGKILL)
+        for pid in nodes.workers_of(self.nodes):
+            os.kill(pid, signal.SIGKILL)
         self.until(lambda: not self.rows("TABLE live"), "the view fails")
         job = self.status("live", "job")
         self.until(lambda: self.job(job)["runs"] > 1, "the job is tried again")
@@ -222,23 +223,15 @@ class LongViews(WithViews):
         server.sql("ALTER ROLE trusted LOGIN; INSERT INTO t VALUES (2)")
         self.until(lambda: self.rows("TABLE live") == [("3",)], "the view recovers")
 
-    def test_reads_warn_of_a_rewritten_column_until_the_view_is_rebuilt(self):
+    def test_a_rewritten_column_is_read_again(self):
         server = self.enterContext(Server())
         server.sql("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 5); CREATE ROLE trusted SUPERUSER LOGIN")
         self.start("--allow-hosts", f"127.0.0.1:{server.port}")
         self.sql.run(f"CREATE TABLE t WITH (connector = 'postgres-cdc', url = '{server.url(user='trusted')}', table_name = 'public.t')")
-        self.sql.run(create := "CREATE OR REPLACE MATERIALIZED VIEW live AS SELECT v FROM t")
+        self.sql.run("CREATE MATERIALIZED VIEW live AS SELECT v FROM t")
         server.sql("ALTER TABLE t ALTER v TYPE int USING v * 100")
-        self.until(lambda: self.status("live", "error"), "the change is noticed")
-        self.assertIn("missing: v = 500", self.weir("verify", "live", check=False).stdout)
-        self.alive().kill()
-        self.sql = self.connect(self.nodes[0].start())
-        self.sql.run("REFRESH MATERIALIZED VIEW live")
-        self.assertEqual(self.sql.value("TABLE live"), "5")
-        self.assertIn("may be wrong", str(self.sql.notices))
-        self.sql.run(create)
-        self.sql.notices.clear()
-        self.assertEqual((self.sql.value("TABLE live"), self.sql.notices), ("500", []))
+        self.until(lambda: self.rows("TABLE live") == [("500",)], "a new snapshot has the values")
+        self.until(lambda: self.status("live", "error") is None, "the warning ends")
 
     def test_reads_warn_of_an_edited_file_but_not_of_a_rotated_one(self):
         self.start()

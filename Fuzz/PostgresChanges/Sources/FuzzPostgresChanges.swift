@@ -53,7 +53,7 @@ private func decode(_ page: ChangePage) {
             return try records.append(entriesOf: buffer, page.layout, position: 1, to: block)
         }
         block.append(entriesOf: buffer, page.layout, position: 1)
-        let decoded = try ChangeRows(page.layout.columns.map(\.type.sqlType)).decode(block, in: 0..<block.count)
+        let decoded = try ChangeRows(page.layout.columns.map(\.field)).decode(block, in: 0..<block.count)
         precondition(
             decoded.changes.count + decoded.malformed.count == page.count,
             "each entry is a row or is rejected"

@@ -52,11 +52,30 @@ extension StreamFormats {
 
     /// Returns the name of the log whose transactions change a table, or nil if its source has no transactions.
     package func transactionLog(of reference: TableReference) throws(QueryError) -> String? {
-        guard let connector = self.formats.connector(of: reference).typed, try self.isStreamOnly(reference) else {
-            return nil
+        let connector = try self.options(of: reference).connector
+        let traits = connector.traits
+        return traits.hasTypedRows && traits.isUnbounded && traits.hasUpserts ? connector.declarations.first?.name : nil
+    }
+
+    /// Returns a text that is the same for tables which are reached through the same connection.
+    package func connection(of reference: TableReference) throws(QueryError) -> String {
+        let options = try self.options(of: reference).rest.filter { $0.key != "timeout" }
+        return options.map { "\($0.key)=\($0.value.text ?? "")" }.sorted().joined(separator: " ")
+    }
+
+    /// Throws unless a new stream could read the changes of a table's columns; it creates nothing.
+    package func checkChanges(of reference: TableReference) throws(QueryError) {
+        guard let schema = try self.schema(of: reference, isWritten: false),
+            let connector = self.formats.connector(of: reference).typed
+        else { return }
+        let call = try self.options(of: reference).checkedCall(as: .streamSource)
+        do throws(ConnectorError) {
+            let source = try connector.makeSource(call, reading: Array(schema.fields.indices), of: schema)
+            guard let changes = source?.capabilities.transactions else { return }
+            _ = try changes.discoverSplits(of: [changes], known: [[]], owner: nil)
+        } catch {
+            throw QueryError(error)
         }
-        let call = try self.options(of: reference).checkedCall(as: .batchSource)
-        return (try? connector.makeSource(call))?.capabilities.transactions?.group
     }
 
     /// Returns the reference by which a batch query reads the present rows of followed files, or nil for other tables.

@@ -67,6 +67,16 @@ package final class StreamInputTable: StreamTable {
         (self.layout, self.stored, self.listing) = (MessageLayout([], values: codec), nil, nil)
     }
 
+    /// Creates a table with the rows of a database table, which a source other than its connector supplies.
+    package init(capturing base: StreamInputTable, source: any Source) {
+        var streaming = base.streaming
+        (streaming.isView, streaming.changes) = (true, .retractions)
+        (self.summary, self.fields, self.streaming, self.ownSource) = (base.summary, base.fields, streaming, source)
+        (self.sourceSettings, self.connector, self.onError) = (base.sourceSettings, base.connector, base.onError)
+        (self.idleAfter, self.futureLimit, self.advancesWhenIdle) = (nil, nil, false)
+        (self.layout, self.stored, self.listing) = (base.layout, nil, nil)
+    }
+
     package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
     package var isOfFiles: Bool { self.connector.traits.resource == .files && !self.isStandardInput }
 

@@ -128,7 +128,16 @@ package enum CommandLineProgram {
         guard !first.hasSuffix(".fl"), !QueryFile.isSQL(first) else {
             return "'\(first)' is a program, not a command; try 'weir run \(first)'"
         }
+        if let advice = Self.usualCommands[first] { return "unknown command '\(first)'; \(advice)" }
         let nearest = NearestName.of(first, among: names).map { "did you mean '\($0)'? " } ?? ""
         return "unknown command '\(first)'; \(nearest)the commands are \(names.joined(separator: ", "))"
     }
+
+    /// The advice for the commands that other systems have.
+    private static let usualCommands = [
+        "start": "'weir node' starts a node, and 'weir run' runs a program",
+        "serve": "'weir node' starts a node",
+        "status": "'weir nodes' shows the cluster, 'weir jobs' its jobs, and 'weir why' the health of a job or a view",
+        "stop": "'weir cancel' stops a job, and Ctrl-C or SIGTERM stops a node",
+    ]
 }

@@ -14,6 +14,10 @@ struct RootCommand: ParsableCommand {
               weir sql                opens an interactive prompt
               weir run report.sql     runs a file of statements as batch jobs or a stream
 
+            A node keeps materialized views up to date, and serves them to PostgreSQL clients such as psql:
+
+              weir node --data node --sql 127.0.0.1:5432
+
             A FluentAI job is a small text file that specifies the input, how each record is processed, how \
             records with the same key are combined, and where the output goes. This example, saved as \
             count.fl, counts the words in a set of files:

@@ -219,7 +219,7 @@ package final class StatementRouter {
             }
         }
         let session = try ask { () throws(NodeSession.Problem) in try self.connect(shell, cancellation) }
-        _ = try ask { () throws(NodeSession.Problem) in try session.rows(of: "SET dry_run = true") }
+        _ = try ask { () throws(NodeSession.Problem) in try session.rows(of: "SET dry_run = 'always'") }
         for source in sources {
             let text = QueryText(source, parameters: self.variables)
             if let failure = text.syntaxFailure { throw failure }

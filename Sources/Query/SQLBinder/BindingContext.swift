@@ -70,6 +70,9 @@ package final class BindingRecord {
     /// The PostgreSQL types that the result's columns have beyond their ``SQLType``s, by position.
     package var marks: [Int: NarrowType] = [:]
 
+    /// Whether the current time has become a constant, or is read inside a lambda, so that no plan shows it.
+    package var hidesClock = false
+
     /// Whether the statement calls `set_config`.
     package var changesSettings = false
 

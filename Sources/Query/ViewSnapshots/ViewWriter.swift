@@ -56,12 +56,6 @@ package struct ViewWriter {
         try self.updateSnapshot()
     }
 
-    /// Replaces the rows with a snapshot that another job has written, whose new runs the next checkpoint stores.
-    package mutating func adopt(_ snapshot: ViewSnapshot) {
-        self.rows = SortedRuns(snapshot.layout, in: self.rows.space)
-        (self.rows.runs, self.snapshot) = (snapshot.runs, snapshot)
-    }
-
     /// Moves the largest runs to the disk until the rest fit in a space whose limit has been lowered.
     package mutating func shrink() throws(QueryError) {
         let (layout, space) = (self.rows.layout, self.rows.space)

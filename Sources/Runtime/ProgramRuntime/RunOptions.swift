@@ -5,6 +5,7 @@ package import Environment
 package import JobExecution
 package import JobsCore
 internal import Platform
+internal import QueryExecution
 package import ServingService
 package import Telemetry
 
@@ -17,6 +18,9 @@ package struct RunOptions: Sendable {
 
     /// The cluster on which worker processes run, or nil to run them on this machine.
     package var cluster: ClusterRunOptions?
+
+    /// The function that follows a materialized view, or nil outside the jobs of a cluster.
+    var viewFeeds: ProgramViews.Feeds?
 
     /// The workers of batch jobs, if they differ from those of streams.
     package var batchCluster: BatchCluster?

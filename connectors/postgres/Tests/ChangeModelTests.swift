@@ -131,7 +131,8 @@ private struct ModelJob {
         guard case .memory(let buffer) = self.queue.take(for: member)?.page.content else { return }
         let block = MessageBlock(capacity: ColumnBatch.rowLimit)
         block.append(entriesOf: buffer, Self.layout, position: 0)
-        let changes = try ChangeRows([.bigint, .text]).decode(block, in: 0..<block.count).changes
+        let changes = try ChangeRows([Field("id", .bigint), Field("text", .text)]).decode(block, in: 0..<block.count)
+            .changes
         for row in 0..<changes.count {
             let (key, text) = (changes.rows.columns[0].int64s[row], changes.rows.columns[1].texts.bytes(at: row))
             switch changes.weights?.int64s[row] {

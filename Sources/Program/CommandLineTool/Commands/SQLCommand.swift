@@ -35,6 +35,13 @@ struct SQLCommand: ToolCommand {
     var statements: String?
 
     @Option(
+        name: .customShort("c"),
+        parsing: .unconditional,
+        help: ArgumentHelp("The statements, as psql takes them.", valueName: "statements")
+    )
+    var command: String?
+
+    @Option(
         name: [.short, .long],
         help: "Read the statements from this file. Repeatable.",
         completion: .file(extensions: ["sql"])
@@ -87,11 +94,15 @@ struct SQLCommand: ToolCommand {
     )
     var untilIdle: Int64?
 
-    func validate() throws {
+    mutating func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
         guard self.fixture.isEmpty || self.query.mode == .batch && self.address.server == nil && !self.remote else {
             throw ValidationError("--fixture needs --mode batch, and cannot be used with a server")
         }
+        guard self.statements == nil || self.command == nil else {
+            throw ValidationError("pass the statements either as an argument or with -c")
+        }
+        self.statements = self.statements ?? self.command
         guard self.statements == nil || self.file.isEmpty else {
             throw ValidationError("statements and --file cannot be used together")
         }
@@ -151,8 +162,11 @@ struct SQLCommand: ToolCommand {
     private func run(_ sources: [SourceFile], in shell: SQLShell, _ console: Console) -> CommandStatus {
         guard QueryFile.uses(self.parameters.map(\.name), in: sources, console: console) else { return .refused }
         let tables = self.fixture.isEmpty ? [] : sources.flatMap(QuerySession.definedTables)
-        if let unknown = self.fixture.first(where: { !tables.contains($0.name.lowercased()) }) {
-            console.note("error: --fixture names the table '\(unknown.name)', which the statements do not define")
+        for name in self.fixture.map({ $0.name.lowercased() }) {
+            let found = Set(tables.filter { $0 == name || $0.hasSuffix("." + name) })
+            guard found.count != 1 else { continue }
+            let problem = found.isEmpty ? "the statements do not define" : "is ambiguous; add its schema"
+            console.note("error: --fixture names the table '\(name)', which \(problem)")
             return .refused
         }
         for source in sources {

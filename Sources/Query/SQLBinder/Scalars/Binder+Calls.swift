@@ -74,7 +74,7 @@ extension Binder {
         }
         if let timed { return timed }
         if let function = self.context.catalog.functions[name.key] {
-            return try self.call(function, arguments, at: range)
+            return try self.call(function, arguments, scope, at: range)
         }
         if let result = try self.rowListCall(name.key, arguments, syntax, scope) { return result }
         if name.key == "pg_typeof", arguments.count == 1 {
@@ -120,6 +120,7 @@ extension Binder {
         if self.defersClock, self.usesGeneration(2) {
             return try self.converted(self.deferredClock, to: time.type, at: range)
         }
+        if !self.isUnbounded || !self.nested.lambdas.isEmpty { self.context.record.hidesClock = true }
         guard self.isUnbounded else { return time }
         guard self.context.clock != nil else {
             throw .unsupportedSyntax("\(name) in this stream", "use the event time of the row", at: range)

@@ -1,13 +1,28 @@
 package import Columns
 package import Expressions
-internal import SQLSyntax
+internal import QueryPlan
+package import SQLSyntax
 
-/// The declaration of a function whose body is a lambda.
+/// The declaration of a function whose body is a lambda, or an expression in SQL.
 package struct FunctionDefinition: Sendable {
     package let name: String
     package let parameters: [Field]
     package let type: SQLType
     package let body: String
+
+    /// The dialect of a body in SQL, or nil for a lambda.
+    package var dialect: Dialect?
+    package var isStrict = false
+
+    package init(_ syntax: FunctionSyntax, name: String, dialect: Dialect) {
+        self.init(
+            name: name,
+            parameters: syntax.parameters.map { Field($0.name.text, $0.type) },
+            type: syntax.type,
+            body: syntax.body
+        )
+        (self.dialect, self.isStrict) = (syntax.isSQL ? dialect : nil, syntax.isStrict)
+    }
 
     package init(name: String, parameters: [Field], type: SQLType, body: String) {
         self.name = name
@@ -20,9 +35,11 @@ package struct FunctionDefinition: Sendable {
 /// A user-defined function in the catalog, with its compiled body.
 package struct UserFunction: Sendable {
     package let definition: FunctionDefinition
-    let code: ExternalFunction
 
-    package init(_ definition: FunctionDefinition, code: ExternalFunction) {
+    /// The lambda, or nil for a body in SQL, which each call expands.
+    let code: ExternalFunction?
+
+    package init(_ definition: FunctionDefinition, code: ExternalFunction?) {
         self.definition = definition
         self.code = code
     }
@@ -43,13 +60,11 @@ extension Binder {
         for parameter in syntax.parameters where !seen.insert(parameter.name.key).inserted {
             throw .duplicate("parameter", parameter.name)
         }
-        let parameters = syntax.parameters.map { Field($0.name.text, $0.type) }
-        let definition = FunctionDefinition(
-            name: name.key,
-            parameters: parameters,
-            type: syntax.type,
-            body: syntax.body
-        )
+        let definition = FunctionDefinition(syntax, name: name.key, dialect: self.dialect)
+        if syntax.isSQL {
+            let columns = definition.parameters.map { self.context.identifiers.makeColumn($0.name, $0.type).expression }
+            _ = try self.expanded(definition, columns, at: syntax.bodyRange)
+        }
         return .createFunction(definition, bodyRange: syntax.bodyRange)
     }
 
@@ -63,6 +78,7 @@ extension Binder {
     func call(
         _ function: UserFunction,
         _ arguments: [Expression],
+        _ scope: Scope,
         at range: Range<Int>
     ) throws(QueryError) -> Expression {
         let (name, parameters) = (function.definition.name, function.definition.parameters)
@@ -90,6 +106,60 @@ extension Binder {
                 throw error
             }
         }
-        return Expression(.external(function.code), converted, type: function.definition.type, at: range)
+        guard let code = function.code else {
+            let values = try converted.map { value throws(QueryError) in try self.reusable(value, scope) }
+            return try self.expanded(function.definition, values, at: range)
+        }
+        // A lambda exchanges nested values as JSON.
+        let values = try converted.map { value throws(QueryError) in
+            value.type.isNested ? try .makeCast(value, to: .json) : value
+        }
+        let type = function.definition.type
+        return try self.converted(
+            Expression(.external(code), values, type: type.isNested ? .json : type, at: range),
+            to: type,
+            at: range
+        )
+    }
+
+    /// Binds the body of a function in SQL, which sees only its parameters.
+    private func expanded(
+        _ function: FunctionDefinition,
+        _ values: [Expression],
+        at range: Range<Int>
+    ) throws(QueryError) -> Expression {
+        let names = function.parameters.map(\.name)
+        do throws(QueryError) {
+            let (syntax, source) = try SQLParser.functionBody(function.body, parameters: names)
+            let binder = Binder(self.context, source: source)
+            (binder.dialect, binder.substituteRange, binder.context.catalog.functions) = (
+                function.dialect ?? .weir, range, [:]
+            )
+            (binder.isUnbounded, binder.defersClock, binder.nested.lambdas) = (
+                self.isUnbounded, self.defersClock, self.nested.lambdas
+            )
+            let scope = binder.makeScope(parent: nil, clause: Clause(name: "a function"))
+            let body = try binder.converted(
+                try binder.expression(syntax, naming: values, names, scope),
+                to: function.type,
+                at: range
+            )
+            guard function.isStrict, !values.isEmpty else { return body }
+            let tests = names.indices.map { "p\($0) IS NOT NULL" }.joined(separator: " AND ")
+            let guarded = try SQLParser.expression("CASE WHEN \(tests) THEN body END")
+            return try binder.expression(
+                guarded,
+                naming: values + [body],
+                names.indices.map { "p\($0)" } + ["body"],
+                scope
+            )
+        } catch {
+            throw QueryError(
+                error.code,
+                "in the function \(function.name): \(error.message)",
+                help: error.help,
+                at: range
+            )
+        }
     }
 }

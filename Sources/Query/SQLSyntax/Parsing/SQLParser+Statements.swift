@@ -41,6 +41,11 @@ extension SQLParser {
         if self.accept("describe") || self.accept("desc") { return .describe(try self.queryOrTable()) }
         if self.accept("show") {
             self.accept("all")
+            try self.refuse(
+                "jobs",
+                "SHOW JOBS",
+                "run weir jobs, or query weir.views for the jobs of materialized views"
+            )
             try self.expect("tables")
             return .showTables
         }

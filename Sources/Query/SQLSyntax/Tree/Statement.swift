@@ -46,10 +46,16 @@ package struct CreationSyntax: Sendable {
 package struct FunctionSyntax: Sendable {
     package let parameters: [(name: Name, type: SQLType)]
     package let type: SQLType
-    package let body: String
+    package var body = ""
 
     /// The range of the string that contains the body, including its quotes.
-    package let bodyRange: Range<Int>
+    package var bodyRange = 0..<0
+
+    /// Whether the body is an expression in SQL, and not a lambda.
+    package var isSQL = false
+
+    /// Whether the result is NULL if any argument is.
+    package var isStrict = false
 }
 
 /// The body of `CREATE TABLE`.

@@ -3,8 +3,8 @@ package import Columns
 /// The rows of an updating result on which an expression has failed in one subtask.
 ///
 /// Between two barriers, a result passes through states that match no prefix of the input. A failing row is therefore
-/// withheld, and its retraction, which fails in the same way, cancels it. ``check()`` precedes each barrier, so
-/// checkpoints need not store these rows.
+/// withheld, and its retraction, which fails in the same way, cancels it. ``check()`` or ``drain()`` precedes
+/// each barrier, so the stage's checkpoints need not store these rows.
 package final class WithheldRows {
     private struct Failure: Hashable {
         let rowHash: UInt64
@@ -14,7 +14,7 @@ package final class WithheldRows {
     /// The maximum number of rows that are tracked individually.
     ///
     /// Further rows are only counted, so the error for one of them may quote the value of another.
-    private static let rowLimit = 4_096
+    package static let rowLimit = 4_096
 
     private var weights: [Failure: Int64] = [:]
     private var excess: (error: QueryError, weight: Int64)?
@@ -32,6 +32,29 @@ package final class WithheldRows {
         (self.weights, self.excess) = ([:], nil)
     }
 
+    /// Removes the net changes since the previous barrier; the hash is nil for the rows that were only counted.
+    package func drain() -> [(rowHash: UInt64?, error: QueryError, weight: Int64)] {
+        defer { (self.weights, self.excess) = ([:], nil) }
+        return self.weights.map { ($0.rowHash, $0.error, $1) }
+            + (self.excess.map { [(nil, $0.error, $0.weight)] } ?? [])
+    }
+
+    /// Withholds the only row of a batch.
+    package func add(_ row: ColumnBatch, weight: Int64, _ error: QueryError) throws(QueryError) {
+        let hashes = RowHashes(of: row.columns, count: 1)
+        defer { extendLifetime(hashes) }
+        try self.add(Failure(rowHash: hashes.values[0], error: error), weight: weight)
+    }
+
+    private func add(_ failure: Failure, weight: Int64) throws(QueryError) {
+        if self.weights[failure] != nil || (self.excess == nil && self.weights.count < Self.rowLimit) {
+            let sum = try self.weights[failure, default: 0].plus(weight)
+            self.weights[failure] = sum == 0 ? nil : sum
+        } else {
+            self.excess = (failure.error, try weight.plus(self.excess?.weight ?? 0))
+        }
+    }
+
     /// Withholds the rows for which `evaluate` fails, and returns the others.
     func withhold(
         from rows: ColumnBatch,
@@ -46,13 +69,7 @@ package final class WithheldRows {
         let hashes = RowHashes(of: rows.columns, count: rows.count)
         defer { extendLifetime(hashes) }
         for found in failures {
-            let failure = Failure(rowHash: hashes.values[found.row], error: found.error)
-            if self.weights[failure] != nil || (self.excess == nil && self.weights.count < Self.rowLimit) {
-                let sum = try self.weights[failure, default: 0].plus(weight(found.row))
-                self.weights[failure] = sum == 0 ? nil : sum
-            } else {
-                self.excess = (found.error, try weight(found.row).plus(self.excess?.weight ?? 0))
-            }
+            try self.add(Failure(rowHash: hashes.values[found.row], error: found.error), weight: weight(found.row))
         }
         return Selection(kept)
     }

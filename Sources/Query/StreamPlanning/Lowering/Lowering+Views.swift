@@ -23,7 +23,7 @@ extension Lowering {
         (stage.operation, stage.edges) = (.differences(source: index), [edge])
         (stage.inputTypes, stage.types) = ([[.bigint]], source.fields.map { source.table.fields[$0].type })
         stage.label = "subtract the previous checkpoint of \(source.table.streaming.name)"
-        // The state has all columns of the view, whichever of them the query reads.
-        stage.shape = "the last rows of \(source.name)"
+        let columns = source.fields.map { source.table.fields[$0] }.map { "\($0.name) \($0.type.storage.rawValue)" }
+        stage.shape = "the last rows of \(source.name): " + columns.sorted().joined(separator: ", ")
     }
 }

@@ -152,7 +152,10 @@ package final class ProgramSession: Sendable {
 
     private func prepare(_ source: SourceFile, _ run: RunOptions) -> (any RunnableProgram)? {
         let connectors = self.runtime.connectors(run.parameters)
+        let views = WorkerViews(nodeDirectory: self.nodeDirectory)
         guard JobSubmission.isSQL(name: source.name) else {
+            var run = run
+            run.viewFeeds = views.feed
             let checked = Frontend.check(source, connectors: self.runtime.checking).program
             return checked.map { LocalProgram($0, connectors: connectors, options: run, observer: self.report) }
         }
@@ -160,7 +163,6 @@ package final class ProgramSession: Sendable {
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster, options.batchCluster) = (true, run.cluster, run.batchCluster)
-        let views = WorkerViews(nodeDirectory: self.nodeDirectory)
         (options.viewTables, options.viewFeeds) = (views.table, views.feed)
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)

@@ -60,13 +60,14 @@ struct StreamAssembly {
         limits: MachineLimits
     ) throws(EvaluationError) -> (any StreamExtension)? {
         guard let queries else { return nil }
-        let environment = DataflowEnvironment(
+        var environment = DataflowEnvironment(
             program: queries.program,
             connectors: DataflowEndpoints(connectors: self.connectors, warnings: limits.warnings),
             limits: limits,
             description: description,
             isDistributed: false
         )
+        environment.views = self.connectors.views
         let hasCheckpoints = description.plan.first == 1
         do {
             return try queries.makeExtension(environment, StreamResources(description, hasCheckpoints: hasCheckpoints))

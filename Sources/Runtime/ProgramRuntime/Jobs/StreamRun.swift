@@ -7,6 +7,7 @@ internal import JobPlan
 internal import JobExecution
 internal import Platform
 internal import Storage
+internal import QueryExecution
 internal import StreamingSQL
 internal import WorkerService
 
@@ -183,7 +184,7 @@ extension ProgramContext {
         var distribution = distribution
         distribution?.settings.incarnation = incarnation
         var options = try self.streamOptions(stream, incarnation: incarnation)
-        options.note = note
+        (options.note, options.readsViews) = (note, endpoints.sources.parts.contains { $0.source is ViewSource })
         if job.onlyAligns { (options.onlyAligns, options.drains) = (true, false) }
         options.warn = self.warn(of: stream)
         options.warnOfWrongResults = { [observer] in observer.warnOfWrongResults("stream \(stream.name): \($0)") }
@@ -222,6 +223,10 @@ extension ProgramContext {
     ) throws(EvaluationError) -> StreamDistribution? {
         let processCount = min(self.options.settings.workerCount ?? 1, compiled.parallelism)
         guard processCount > 1 else { return nil }
+        guard queries?.readsViews != true else {
+            let message = "a stream that reads a materialized view runs in one process; submit it with --workers 1"
+            throw EvaluationError(.host(message: message), at: range)
+        }
         var settings = DistributedStream.Settings()
         settings.processCount = processCount
         settings.description = try self.description(

@@ -42,7 +42,8 @@ package struct CatalogState: Sendable {
     var unordered: some Sequence<StoredObject> { self.byNamespace.values.lazy.flatMap(\.values) }
     var count: Int { self.byNamespace.values.reduce(self.secrets.count) { $0 + $1.count } }
 
-    package var objects: [StoredObject] { self.unordered.sorted { $0.key < $1.key } }
+    /// The objects that statements have created.
+    package var objects: [StoredObject] { self.unordered.filter { !$0.isCapture }.sorted { $0.key < $1.key } }
     package var schemas: [String] { self.names(in: .schema) }
     package var secretNames: [String] { self.secrets.keys.sorted() }
     package var hasFunctions: Bool { self.byNamespace[.function]?.isEmpty == false }
@@ -52,7 +53,8 @@ package struct CatalogState: Sendable {
     }
 
     package func names(in namespace: ObjectKey.Namespace) -> [String] {
-        namespace == .secret ? self.secretNames : self.byNamespace[namespace]?.keys.sorted() ?? []
+        namespace == .secret
+            ? self.secretNames : self.byNamespace[namespace]?.filter { !$1.isCapture }.keys.sorted() ?? []
     }
 
     package func contains(_ key: ObjectKey) -> Bool {
@@ -82,7 +84,8 @@ package struct CatalogState: Sendable {
 
     /// Returns the secrets that a generation needs but that do not exist, as after a restore.
     package func missingSecrets(of generation: Generation) -> [String] {
-        self.expansion(of: generation.definition.dependencies.map(\.key))
+        let captured = (generation.capture?.parts ?? []).flatMap(\.secrets).map { ObjectKey(.secret, $0) }
+        return self.expansion(of: generation.definition.dependencies.map(\.key) + captured)
             .filter { $0.namespace == .secret && !self.contains($0) }.map(\.name)
     }
 
@@ -91,14 +94,15 @@ package struct CatalogState: Sendable {
         PinnedObjects(in: Array(generation.script.utf8)).catalog.materializedViews.compactMap { self[$0.key] }
     }
 
-    /// Returns the streaming views that a view follows, directly or not, each after those that it follows.
+    /// Returns the captures and streaming views that a view follows, directly or not, each after those that it follows.
     package func followedViews(of view: StoredObject) -> [StoredObject] {
         func followed(by key: ObjectKey) -> [ObjectKey] {
             guard let current = self[key]?.current, current.isStreaming else { return [] }
             return self.inputs(of: current).filter { $0.current?.isStreaming == true }.map(\.key)
         }
         let keys = Self.closure(of: followed(by: view.key), followed)
-        return self.ancestors(of: view).filter { keys.contains($0.key) }
+        return keys.sorted().compactMap { self[$0] }.filter(\.isCapture)
+            + self.ancestors(of: view).filter { keys.contains($0.key) }
     }
 
     /// Returns the parameters that supply a script's secrets.

@@ -65,7 +65,7 @@ extension Generation {
             self.isRevised = true
         }
         (self.script, self.definition, self.options) = (other.script, other.definition, other.options)
-        self.isOutdated = false
+        (self.capture, self.isOutdated) = (other.capture, false)
     }
 }
 

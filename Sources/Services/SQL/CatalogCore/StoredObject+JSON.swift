@@ -108,6 +108,9 @@ extension Generation {
             "orderBy": .array(options.orderBy.map(JSONValue.string)), "allowsPartial": .boolean(options.allowsPartial),
             "allowsStale": .boolean(options.allowsStale), "parallelism": options.parallelism.map { .count($0) },
             "allowsSkew": options.allowsSkew ? .boolean(true) : nil,
+            "capture": self.capture.map {
+                JSONValue(["name": .string($0.name), "parts": .array($0.parts.map(\.json))])
+            },
         ])
     }
 
@@ -125,6 +128,29 @@ extension Generation {
         self.options.orderBy = json.list("orderBy").compactMap(\.stringValue)
         (self.options.allowsPartial, self.options.allowsStale) = (json.flag("allowsPartial"), json.flag("allowsStale"))
         (self.options.parallelism, self.options.allowsSkew) = (json.integer("parallelism"), json.flag("allowsSkew"))
+        guard let use = json[member: "capture"] else { return }
+        let parts = use.list("parts").compactMap { CapturedRows(json: $0) }
+        guard let name = use.string("name"), name.hasPrefix(CaptureUse.prefix), parts.count == use.list("parts").count
+        else { return nil }
+        self.capture = CaptureUse(name: name, parts: parts)
+    }
+}
+
+extension CapturedRows {
+    fileprivate var json: JSONValue {
+        JSONValue([
+            "table": .string(self.table), "source": .string(self.source), "key": .array(self.key.map(JSONValue.string)),
+            "columns": .array(self.fields.map(\.json)), "options": .string(self.options),
+            "secrets": .array(self.secrets.map(JSONValue.string)),
+        ])
+    }
+
+    fileprivate init?(json: JSONValue) {
+        guard let table = json.string("table"), let source = json.string("source"), let fields = json.columns else {
+            return nil
+        }
+        self.init(table: table, source: source, key: json.list("key").compactMap(\.stringValue), fields: fields)
+        (self.options, self.secrets) = (json.string("options") ?? "", json.list("secrets").compactMap(\.stringValue))
     }
 }
 

@@ -73,7 +73,7 @@ package struct StoredObject: Hashable, Sendable {
     /// The objects that must exist for as long as this one does.
     package var requirements: [ObjectKey] {
         let used = self.definition.dependencies + (self.pending?.definition.dependencies ?? [])
-        return used.map(\.key) + (self.dot == nil ? [] : [ObjectKey(.schema, self.schema)])
+        return used.map(\.key) + (self.dot == nil || self.isCapture ? [] : [ObjectKey(.schema, self.schema)])
     }
 
     /// The pending generation, unless it only refreshes a batch view.
@@ -112,6 +112,15 @@ package struct Definition: Hashable, Sendable {
     package var traits: RowTraits?
 
     package init(text: String, fields: [Field] = []) { (self.text, self.fields) = (text, fields) }
+
+    /// Compares the texts by their bytes, as SQL compares strings.
+    package static func == (left: Definition, right: Definition) -> Bool {
+        left.text.utf8.elementsEqual(right.text.utf8)
+            && (left.fields, left.inferred, left.settings) == (right.fields, right.inferred, right.settings)
+            && (left.plannerGeneration, left.dependencies, left.traits) == (
+                right.plannerGeneration, right.dependencies, right.traits
+            )
+    }
 
     /// Returns whether another definition is the same, apart from the details of types that a later release has added.
     package func isRepeated(by other: Definition) -> Bool {
@@ -168,6 +177,9 @@ package struct Generation: Hashable, Sendable {
     package var definition: Definition
     package var options = ViewOptions()
     package var isStreaming = true
+
+    /// The tables of a database that the job reads from a capture, or stores for other views.
+    package var capture: CaptureUse?
 
     /// The time of creation, in milliseconds since 1970.
     package var createdAt: Int64 = 0

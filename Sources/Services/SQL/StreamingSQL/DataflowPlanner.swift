@@ -1,3 +1,4 @@
+internal import CatalogCore
 internal import Columns
 internal import Engine
 internal import Expressions
@@ -20,8 +21,18 @@ final class DataflowPlanner {
     private(set) var labels: StreamExplanation.Labels = [:]
     private(set) var warnings: [Diagnostic] = []
 
-    private init(_ lowering: StreamQueryLowering, generation: Int?) {
-        self.lowering = lowering
+    /// The materialized view that each of some stages reads, by the stage's name.
+    private(set) var viewInputs: [String: (source: ViewSource, fields: [Field])] = [:]
+    private let dataflow: DataflowDefinition
+    private let environment: DataflowEnvironment
+
+    private init(
+        _ lowering: StreamQueryLowering,
+        of dataflow: DataflowDefinition,
+        in environment: DataflowEnvironment,
+        generation: Int?
+    ) {
+        (self.lowering, self.dataflow, self.environment) = (lowering, dataflow, environment)
         lowering.identifiers.storedGeneration = generation
         self.options = StreamPlanner.Options(generation: generation)
     }
@@ -34,7 +45,7 @@ final class DataflowPlanner {
         generation: Int?
     ) throws(JobDefinitionError) -> (StreamDefinition, DataflowPlanner) {
         try StreamQueryLowering.run(dataflow, in: environment, resources: resources) { lowering in
-            let planner = DataflowPlanner(lowering, generation: generation)
+            let planner = DataflowPlanner(lowering, of: dataflow, in: environment, generation: generation)
             return Result { () throws(JobDefinitionError) in
                 (try StreamDefinition(dataflow, planner: planner.plan), planner)
             }
@@ -83,6 +94,10 @@ final class DataflowPlanner {
     private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
         let draft = try self.lowering.draft(query)
         var plan = self.addInputs(draft, of: query)
+        if draft.plan == nil, let stage = try self.addDifferences(after: query) {
+            (plan.stages, plan.hasTime) = (plan.stages + [stage], false)
+            return plan
+        }
         guard let logical = draft.plan else {
             self.results[query.firstStage] = draft.result
             plan.hasTime = query.inputs[0].hasTime
@@ -126,6 +141,33 @@ final class DataflowPlanner {
         self.warnings += planned.costWarnings.map { self.lowering.places(at: query.range).diagnostic($0, .warning) }
         if planned.hasAvoidableProduct { self.query.hasAvoidableProduct = true }
         return plan
+    }
+
+    /// Adds the stage that emits the changes of a materialized view, if the input of a step announces its checkpoints.
+    private func addDifferences(after query: DataflowQuery) throws(QueryError) -> DataflowQuery.Stage? {
+        let views = self.environment.views ?? ProgramViews(of: self.environment.program, feeds: nil)
+        let input = self.dataflow.flows.first { $0.name == query.flow }?.head.inputs.first
+        guard
+            case .connector(let map)? = self.dataflow.sources.first(where: { $0.name == input })?.call.arguments.first,
+            let (source, fields) = try views.input(named: map.arguments.first?.optionText ?? "")
+        else { return nil }
+        var edge = StreamQuery.Edge(from: .stage(query.firstStage))
+        edge.routing = .hash([])
+        var stage = StreamQuery.Stage(
+            name: "\(query.flow)/differences",
+            .differences(source: 0),
+            edges: [edge],
+            inputTypes: [self.query.stages[query.firstStage].types],
+            types: fields.map(\.type)
+        )
+        stage.label = "subtract the previous checkpoint of \(source.summary)"
+        stage.shape =
+            "the last rows of \(source.summary): "
+            + fields.map { "\($0.name) \($0.type.storage.rawValue)" }.sorted().joined(separator: ", ")
+        let key = (source.traits.key ?? []).compactMap(fields.map(\.name).firstIndex)
+        self.results[self.query.stages.count] = RecordResult(changesOf: fields, key: key, in: self.environment)
+        self.viewInputs[stage.name] = (source, fields)
+        return self.add(stage, of: query)
     }
 
     /// Returns a copy of a stage whose edges use the stage and lookup indexes of the whole dataflow.

@@ -23,6 +23,9 @@ package struct DataflowQueries: Sendable {
 
     /// The planner generation that produced the stages.
     package let generation: Int
+
+    /// Whether a source is a materialized view.
+    package let readsViews: Bool
     private let parameters: [String: String]
 
     /// Lowers a dataflow to a stream, and also returns its queries if it has any.
@@ -55,6 +58,7 @@ package struct DataflowQueries: Sendable {
             labels: planner.labels,
             warnings: planner.warnings,
             generation: planner.options.generation,
+            readsViews: !planner.viewInputs.isEmpty,
             parameters: parameters
         )
         return (stream, planner.inputs.isEmpty ? nil : queries)
@@ -113,7 +117,8 @@ package struct DataflowQueries: Sendable {
             errors: QueryErrors(render: places.text),
             spill: resources.makeSpillStore(),
             inputs: planner.inputs,
-            results: planner.results
+            results: planner.results,
+            viewInputs: planner.viewInputs
         )
     }
 }

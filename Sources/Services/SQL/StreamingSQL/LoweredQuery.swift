@@ -166,6 +166,7 @@ struct LoweredQuery: Sendable {
         case .stage(let index):
             let edges = self.query.stages[index].edges
             switch self.query.stages[index].operation {
+            case .differences(let source): return self.tables.isEmpty ? nil : source
             case .pass, .normalise:
                 return edges.count == 1 && edges[0].steps.isEmpty ? self.source(of: edges[0].producer) : nil
             default: return nil

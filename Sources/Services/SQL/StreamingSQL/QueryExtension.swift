@@ -9,6 +9,7 @@ internal import Storage
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
+internal import ViewSnapshots
 internal import WorkerService
 
 /// A factory that creates a streaming query's sources and operators in one process.
@@ -26,12 +27,20 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     let memory: MemoryShares
     let errors: QueryErrors
     let spill: any BatchSpillStore
-    var view: ViewStage?
+
+    /// The stage of each output, if the stream maintains a materialized view or a capture.
+    var views: [ViewStage] = []
+    private var view: ViewStage? { self.views.first }
     var clock = BarrierClock()
+    let captured = BarrierValue<ViewFeedState>()
+    let rowErrors = RowErrors()
 
     /// The conversions between a dataflow's records and rows, keyed by stage index.
     var inputs: [Int: RecordColumns] = [:]
     var results: [Int: RecordResult] = [:]
+
+    /// The materialized views that the stages of a dataflow read, by the names of the stages.
+    var viewInputs: [String: (source: ViewSource, fields: [Field])] = [:]
 
     /// The flush interval for edges, and also for operators if the stream takes no checkpoints.
     private static let flushMilliseconds: Int64 = 1_000
@@ -124,18 +133,17 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 ).types
                 return QueryStageOperator.Port(input: edge.input, storages: types.map(\.storage))
             }
-            let (withheld, skipped) = (WithheldRows(), self.makeSkippedRows(of: index, outputs))
+            let failures = self.makeFailedRows(of: index, outputs)
             var context = self.context(subtask, self.memory.stageBytes[index])
-            (context.withheld, context.skip) = (withheld, skipped?.add)
+            (context.withheld, context.skip) = (failures.withheld, failures.skipped?.add)
             context.hasLargeBuffers = self.view != nil
             return QueryStageOperator(
                 stage,
-                try self.makeOperation(of: stage, context),
+                try self.makeOperation(of: stage, failures, context),
                 holders: context.holders,
                 ports: ports,
-                edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, withheld),
-                withheld: withheld,
-                skipped: skipped,
+                edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, failures),
+                failures: failures,
                 intake: self.inputs[index]?.makeIntake(stage: stage.name, deadLetters: outputs.deadLetters),
                 write: try self.makeWriter(of: index, outputs),
                 flushesOnTicks: !self.resources.hasCheckpoints,
@@ -146,21 +154,32 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
 
     private func makeOperation(
         of stage: StreamQuery.Stage,
+        _ failures: FailedRows,
         _ context: StreamContext
     ) throws(QueryError) -> any StreamOperator {
         let directory = self.resources.spillDirectory
-        if let view, case .sink = stage.operation { return try ViewOperator(view, context, spillDirectory: directory) }
+        if case .sink(let side, _) = stage.operation, !self.views.isEmpty {
+            let stages = self.lowered.query.stages
+            let skipping = Set(
+                stages.indices.filter { self.lowered.skipsErrors(after: .stage($0)) }.map { stages[$0].name }
+            )
+            return try ViewOperator(
+                self.views[side],
+                errors: (self.rowErrors, skipping),
+                context,
+                spillDirectory: directory
+            )
+        }
         if case .lifespan(let step) = stage.operation {
             return try LifespanOperator(step, types: stage.types, self.clock, context, spillDirectory: directory)
         }
-        if case .differences(let index) = stage.operation,
-            let source = self.lowered.tables[index].ownSource as? ViewSource
-        {
-            let fields = self.lowered.query.sources[index].fields.map { self.lowered.tables[index].fields[$0] }
+        if let (source, fields) = self.viewInput(of: stage) {
             return try DifferenceOperator(
                 source,
                 reading: fields,
                 isInView: self.view != nil,
+                agreeing: self.captured,
+                failures: failures,
                 context,
                 spillDirectory: directory
             )
@@ -168,22 +187,43 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         return try StreamOperators.make(stage, context)
     }
 
-    private func makeSkippedRows(of stage: Int, _ outputs: ExternalOutputs) -> SkippedRows? {
-        guard self.lowered.skipsErrors(after: .stage(stage)), let source = self.lowered.source(of: .stage(stage)) else {
-            return nil
+    private func viewInput(of stage: StreamQuery.Stage) -> (source: ViewSource, fields: [Field])? {
+        guard case .differences(let index) = stage.operation, !self.lowered.tables.isEmpty else {
+            return self.viewInputs[stage.name]
         }
-        let fields = self.lowered.query.sources[source].fields
-        return SkippedRows(of: self.lowered.tables[source], fields: fields, deadLetters: outputs.deadLetters)
+        let (table, fields) = (self.lowered.tables[index], self.lowered.query.sources[index].fields)
+        return (table.ownSource as? ViewSource).map { ($0, fields.map { table.fields[$0] }) }
+    }
+
+    private func makeFailedRows(of index: Int, _ outputs: ExternalOutputs) -> FailedRows {
+        let (stage, source) = (self.lowered.query.stages[index], self.lowered.source(of: .stage(index)))
+        let read = source.map { (table: self.lowered.tables[$0], fields: self.lowered.query.sources[$0].fields) }
+        // The weights of versions are times, and earlier releases cannot read stored errors.
+        let isStorable = self.view != nil && !stage.isVersioned && ViewFormat.current == .divided
+        let keepsErrors = isStorable && read?.table.streaming.changes != .appends
+        // A view warns of a captured row for as long as it is skipped, whereas a rejected record would count for ever.
+        let counts = { (table: StreamInputTable) in
+            table.onError != .fail && !(keepsErrors && table.streaming.isView && table.onError == .skip)
+        }
+        return FailedRows(
+            skipped: read.flatMap {
+                counts($0.table) ? SkippedRows(of: $0.table, fields: $0.fields, deadLetters: outputs.deadLetters) : nil
+            },
+            errors: keepsErrors ? self.rowErrors : nil,
+            stage: stage.name,
+            fields: read.map { read in read.fields.map { read.table.fields[$0] } } ?? stage.types.map { Field("", $0) },
+            table: read?.table.streaming.name
+        )
     }
 
     private func makeEdges(
         from producer: StreamQuery.Producer,
         _ subtask: Int,
         _ channels: [ExternalChannel],
-        _ withheld: WithheldRows? = nil
+        _ failures: FailedRows? = nil
     ) throws(QueryError) -> [OutgoingEdge] {
         var context = self.context(subtask, self.memory.edgeBytes)
-        context.withheld = withheld
+        context.withheld = failures?.withheld
         return try zip(self.lowered.edges(from: producer), channels).map { target, channel throws(QueryError) in
             try OutgoingEdge(
                 target.edge,
@@ -191,7 +231,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 context,
                 self.lookups,
                 channel: channel,
-                skipsErrors: self.lowered.skipsErrors(after: producer)
+                skipsErrors: self.lowered.skipsErrors(after: producer),
+                namesFailedRows: failures?.errors != nil
             )
         }
     }

@@ -29,7 +29,7 @@ struct PlannedStreamQuery: PlannedStream {
     private let draft: StreamDraft
     let lowered: LoweredQuery
     private let outputs: [QueryExtension.Output]
-    private let view: ViewStage?
+    private var views: [ViewStage] = []
     private let clock = BarrierClock()
 
     init(_ draft: StreamDraft) throws(QueryError) {
@@ -57,7 +57,8 @@ struct PlannedStreamQuery: PlannedStream {
             }
         }
         self.generation = generation
-        self.view = try draft.view.map { job throws(QueryError) in try ViewStage(job, of: draft.outputs[0], in: &query)
+        for (side, output) in draft.outputs.enumerated() {
+            if let job = draft.view { self.views.append(try ViewStage(job, of: output, side: side, in: &query)) }
         }
         for stage in query.stages { try StreamOperators.check(stage) }
         self.lowered = try LoweredQuery(query)
@@ -124,7 +125,7 @@ struct PlannedStreamQuery: PlannedStream {
             memory: MemoryShares(self.lowered.query, resources, lookupBytes: lookups.byteCount),
             errors: QueryErrors(render: self.draft.render),
             spill: resources.makeSpillStore(),
-            view: self.view,
+            views: self.views,
             clock: self.clock
         )
         let definition = StreamDefinition(
@@ -166,24 +167,35 @@ struct PlannedStreamQuery: PlannedStream {
         }
     }
 
-    var viewTraits: RowTraits { self.view?.traits ?? RowTraits() }
+    var viewTraits: RowTraits { self.views.first?.traits ?? RowTraits() }
+
+    var capturedParts: [CapturedRows] {
+        zip(self.lowered.query.sources, self.lowered.tables).compactMap { source, table in
+            var part = (table.ownSource as? ViewSource)?.part
+            part?.fields = source.fields.map { Field(table.fields[$0].name, table.fields[$0].type) }.sorted {
+                $0.name < $1.name
+            }
+            return part
+        }
+    }
+
     var alarmCount: @Sendable () -> Int64 { { [clock] in clock.alarmCount } }
     var followsClock: Bool {
         self.lowered.query.stages.contains { if case .lifespan = $0.operation { true } else { false } }
     }
 
-    private var steps: [StreamQuery.Step] { self.lowered.query.stages.flatMap(\.edges).flatMap(\.steps) }
-    var readsClock: Bool { self.steps.flatMap(\.expressions).contains(where: \.readsClock) }
+    private var clockUse: ClockUse { ClockUse(self.draft.outputs[0].plan, followsClock: self.followsClock) }
+    var readsClock: Bool { self.clockUse.isRead }
 
     var clockWarning: String? {
-        guard
-            self.steps.contains(where: {
-                if case .filter(let tests, _) = $0 { tests.contains(where: \.readsClock) } else { false }
-            })
-        else { return nil }
+        let steps = self.lowered.query.stages.flatMap(\.edges).flatMap(\.steps)
+        let filters = steps.contains {
+            if case .filter(let tests, _) = $0 { tests.contains(where: \.readsClock) } else { false }
+        }
+        guard filters || self.draft.hidesClock || self.clockUse.isCompared else { return nil }
         return
-            "its rows do not expire, because its condition on the current time is tested only when a row arrives; compare a "
-            + "column with now() plus or minus a constant, and run ALTER MATERIALIZED VIEW … REBUILD"
+            "its rows do not expire, because it reads the current time only once for each row; make a comparison of a "
+            + "column with now() in WHERE its only use of now() or random(), and run ALTER MATERIALIZED VIEW … REBUILD"
     }
 
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }

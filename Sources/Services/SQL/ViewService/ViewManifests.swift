@@ -28,6 +28,19 @@ struct ViewSample: Sendable {
     var hasLostRecords = false
     var doubt: String?
 
+    /// Whether the view has failed only until a row is corrected.
+    var hasRowError = false
+
+    /// Adds the state and the health of the capture that the view reads, which its own job repeats with a delay.
+    mutating func follow(capture: ViewSample) {
+        let own = self.health.warnings.filter { !$0.text.contains(capture.name) }
+        self.health = JobHealth(own + capture.health.warnings.filter { $0.consequence != nil && !own.contains($0) })
+        self.checkpointAt = [self.checkpointAt, capture.checkpointAt].compactMap(\.self).min()
+        if self.state == .running, capture.state == .failed || capture.state == .restarting {
+            self.state = capture.state
+        }
+    }
+
     /// Adds the health of the view's job to the warnings about the view itself.
     mutating func add(_ reported: JobHealth, freshness: Int64?, now: Int64) {
         // An idle view takes no checkpoints, and instead confirms that its last one is still complete.
@@ -105,8 +118,28 @@ final class ViewManifests: Sendable {
         if let secret = catalog?.missingSecrets(of: generation).first {
             warnings.append(HealthWarning(.starting, .problem, "the secret '\(secret)' does not exist"))
         }
-        if let failure = generation.creationFailure?.message ?? generation.refreshFailure {
+        if let failure = generation.creationFailure?.message ?? generation.refreshFailure ?? generation.exclusion
+            ?? checkpoint?.rowError
+        {
             warnings.append(HealthWarning(.failed, .problem, failure))
+        }
+        if let row = checkpoint?.skippedRow {
+            warnings.append(HealthWarning(.rejectedRecords, .warning, "a row is skipped: \(row)"))
+        }
+        if let cause = generation.snapshotCause {
+            let seconds = max(generation.nextSnapshotAt - SystemWallClock().millisecondsSince1970, 0) / 1_000 + 1
+            let attempt = view.failure.map { "; the last attempt failed: \($0.message)" } ?? ""
+            let action =
+                view.pending == nil
+                ? "will take a new snapshot of the database in \(seconds) s"
+                : "is taking a new snapshot of the database"
+            warnings.append(
+                HealthWarning(
+                    .restarting,
+                    .problem,
+                    "Weir \(action), because the capture cannot continue: \(cause)\(attempt)"
+                )
+            )
         }
         if generation.isOutdated, view.replacement == nil {
             let cause = view.failure.map { ": \($0.message)" } ?? ""
@@ -169,7 +202,12 @@ final class ViewManifests: Sendable {
         if stored.isEmpty, let doubt = found?.doubt { stored.append(.init(.missedChange, .problem, doubt)) }
         if let lag = self.lag(of: view, in: catalog, jobs, present) { stored.append(lag) }
         sample.health = JobHealth(Self.warnings(of: view, in: catalog, found) + stored)
-        if job?.state == .failed || view.pending?.creationFailure != nil {
+        sample.hasRowError = found?.rowError != nil && job?.state != .failed
+        if view.current?.snapshotCause != nil {
+            sample.state = .restarting
+        } else if job?.state == .failed || view.pending?.creationFailure != nil || sample.hasRowError
+            || view.current?.exclusion != nil
+        {
             sample.state = .failed
         } else if let current = view.current, job?.checkpoint != nil, found?.isReady != false {
             let settled: ViewSample.State =

@@ -27,7 +27,7 @@ struct ChangeFormat: MessageFormat, MessageCodec {
     func makeCodec(_ context: MessageContext) -> any MessageCodec { self }
 
     func makeDecoder(_ request: DecodeRequest) -> any MessageDecoder {
-        ChangeRows(request.columns.map { request.fields[$0].type })
+        ChangeRows(request.columns.map { request.fields[$0] })
     }
 
     func makeEncoder(_ fields: [Field], primaryKey: [Int]) throws(QueryError) -> any MessageEncoder {
@@ -38,10 +38,16 @@ struct ChangeFormat: MessageFormat, MessageCodec {
 /// A decoder that turns the entries of one page into weighted rows.
 final class ChangeRows: MessageDecoder {
     private let types: [SQLType]
+
+    /// The names of the columns if further ones describe the values that cannot be decoded, and otherwise nil.
+    private let names: [String]?
     private lazy var text = TextRows(width: self.types.count)
     private var losses: ValueLosses?
 
-    init(_ types: [SQLType]) { self.types = types }
+    init(_ fields: [Field]) {
+        let stored = fields.filter { !CellErrors.describes($0) }
+        (self.types, self.names) = (stored.map(\.type), stored.count < fields.count ? stored.map(\.name) : nil)
+    }
 
     func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages {
         guard let handle = unsafe block[range.lowerBound].handle else {
@@ -50,11 +56,17 @@ final class ChangeRows: MessageDecoder {
         let layout = unsafe Unmanaged<ChangeLayout>.fromOpaque(handle).takeUnretainedValue()
         if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: false) }
         let weights = Column(.int64, count: range.count)
-        let text = try Self.split(block, range, into: &self.text, weights: weights.int64s)
-        var (changes, records) = (ChangeBatch(text, weights: weights), Selection(range: range))
-        if let rows = try? self.convert(text, layout) {
-            return DecodedMessages(ChangeBatch(rows, weights: weights), records: records)
+        var text = try Self.split(block, range, into: &self.text, weights: weights.int64s)
+        if self.names != nil {
+            text.columns += [
+                Column(.bytes, repeating: .bytes([]), count: text.count), self.errors(of: text, known: [:]),
+            ]
         }
+        if let rows = try? self.convert(text, layout) {
+            return DecodedMessages(ChangeBatch(rows, weights: weights), records: Selection(range: range))
+        }
+        if let names { self.removeInvalidValues(from: &text, names, layout) }
+        var (changes, records) = (ChangeBatch(text, weights: weights), Selection(range: range))
         var (kept, malformed) = ([Int](), [MalformedRecord]())
         for row in 0..<text.count {
             do {
@@ -67,6 +79,40 @@ final class ChangeRows: MessageDecoder {
         (changes, records) = (changes.gathered(Selection(kept)), records.selecting(Selection(kept)))
         changes.rows = try self.convert(changes.rows, layout)
         return DecodedMessages(changes, records: records, malformed: malformed)
+    }
+
+    /// Replaces the invalid values with NULL, and describes them in the last columns.
+    private func removeInvalidValues(from text: inout ColumnBatch, _ names: [String], _ layout: ChangeLayout) {
+        var (known, keys): ([Int: [UInt8]], [Int: [UInt8]]) = ([:], [:])
+        for index in self.types.indices {
+            let (cells, column, type) = (
+                text.columns[index].removingUnchanged().column, layout.columns[index], self.types[index]
+            )
+            guard (try? column.values(cells, as: type, losses: nil)) == nil else { continue }
+            let selection = Selection(Array(0..<text.count))
+            for row in 0..<text.count {
+                do { _ = try column.values(cells[row..<row + 1], as: type, losses: nil) } catch {
+                    known[row, default: []] += CellErrors.entry(error.description, about: names[index])
+                    selection.rows[row] = Selection.noRow
+                    guard layout.key.contains(index), case .bytes(let key) = cells[row] else { continue }
+                    keys[row, default: []] += "\(index):\(key.count):".utf8 + key
+                }
+            }
+            text.columns[index] = text.columns[index].gatheredOrNull(selection)
+        }
+        text.columns[self.types.count] = Column(.bytes, (0..<text.count).map { .bytes(keys[$0] ?? []) })
+        text.columns[self.types.count + 1] = self.errors(of: text, known: known)
+    }
+
+    /// Returns the errors of each row, which are unchanged if the server has omitted an array that may have one.
+    private func errors(of text: ColumnBatch, known: [Int: [UInt8]]) -> Column {
+        let unchanged = self.types.indices.filter { self.types[$0].isNested }.flatMap {
+            text.columns[$0].removingUnchanged().rows
+        }
+        guard !known.isEmpty || !unchanged.isEmpty else { return Column(.bytes, repeating: .null, count: text.count) }
+        var values = (0..<text.count).map { known[$0].map(Scalar.bytes) ?? .null }
+        for row in unchanged where known[row] == nil { values[row] = .bytes(ChangeLayout.unchanged.bytes.array) }
+        return Column(.bytes, values)
     }
 
     private static func split(
@@ -95,6 +141,8 @@ final class ChangeRows: MessageDecoder {
             // Rounding could make two keys equal.
             let losses = layout.key.contains(index) ? nil : self.losses
             let values = try layout.columns[index].values(known, as: self.types[index], losses: losses)
+            // The key of a stored row cannot be NULL, and another column tells the invalid ones apart.
+            if self.names != nil, layout.key.contains(index), values.nulls != nil { return values.withoutNulls }
             guard !unchanged.isEmpty else { return values }
             guard values.storage == .bytes else {
                 throw QueryError(
@@ -112,11 +160,18 @@ final class ChangeRows: MessageDecoder {
             }
             return marked
         }
-        return ColumnBatch(columns, count: text.count)
+        return ColumnBatch(columns + text.columns.dropFirst(columns.count), count: text.count)
     }
 }
 
 extension Column {
+    /// The column with zero or an empty text in place of each NULL.
+    fileprivate var withoutNulls: Column {
+        let filled = self.gathered(Selection(Array(0..<self.count)))
+        for row in 0..<self.count { filled.nullFlags?[row] = 0 }
+        return filled
+    }
+
     /// Returns a column of text with NULL for each unchanged value, and the rows of these values.
     func removingUnchanged() -> (column: Column, rows: [Int]) {
         let (texts, marker) = (self.texts, TextView(padded: ChangeLayout.unchanged.bytes))

@@ -50,7 +50,7 @@ package struct PostgresChangesConnector: TableConnector {
         reading fields: [Int],
         of schema: RowSchema
     ) throws(ConnectorError) -> (any Source)? {
-        try self.source(call, schema: schema.selecting(fields))
+        try self.source(call, schema: schema.selecting(fields).withoutErrors)
     }
 
     package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { ChangeFormat() }
@@ -70,10 +70,11 @@ package struct PostgresChangesConnector: TableConnector {
             )
         }
         do {
-            return try Outage(source.server, call).connected { connection throws(PostgresError) in
+            let schema = try Outage(source.server, call).connected { connection throws(PostgresError) in
                 _ = try connection.requireReplication(on: source.server)
-                return try CapturedTable(named: source.table, connection).schema(declared: declared)
+                return try CapturedTable(named: source.table, connection).schema(declared: declared?.withoutErrors)
             }
+            return declared.flatMap { $0.fields.contains(where: CellErrors.describes) ? $0 : nil } ?? schema
         } catch {
             throw error.queryError("read \(source.summary)")
         }
@@ -104,5 +105,15 @@ package struct PostgresChangesConnector: TableConnector {
         } catch {
             throw error.connectorError("read the changes of \(call.texts[0])")
         }
+    }
+}
+
+extension RowSchema {
+    /// The schema without the last columns of a capture, which the table in the database does not have.
+    fileprivate var withoutErrors: RowSchema {
+        var schema = self
+        schema.fields.removeAll(where: CellErrors.describes)
+        schema.primaryKey.removeAll { $0 >= self.fields.count { !CellErrors.describes($0) } }
+        return schema
     }
 }

@@ -1,4 +1,5 @@
 internal import JobExecution
+internal import Columns
 internal import ConnectorKit
 internal import DataCore
 internal import DataService
@@ -6,7 +7,9 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
+internal import QueryExecution
 internal import Synchronization
+internal import TableKit
 internal import WorkerService
 
 /// A connector resolver that adds maps, queues and actor types to the built-in connectors.
@@ -21,6 +24,8 @@ struct StoreConnectors: ListingResolver {
     /// This and the following properties matter only in the process that coordinates a job.
     var actors: SinkActors?
     var spill: (any SpillStore)?
+
+    var views: ProgramViews?
 
     /// Whether streams take checkpoints.
     var hasCheckpoints = false
@@ -57,6 +62,9 @@ struct StoreConnectors: ListingResolver {
             origin = .queue
         case Self.changesName:
             if let problem = call.text("problem") { throw ConnectorError(.user, retry: .never, problem) }
+            do { if let view = try self.views?.input(named: call.storeName) { return view.source } } catch {
+                throw ConnectorError(error)
+            }
             origin = .changes(limitBytes: Int(call.integer("retain") ?? StoreConnector.retainedBytesDefault))
         default:
             let source = try self.reportingOutage { () throws(ConnectorError) in try self.base.makeSource(call) }
@@ -175,6 +183,7 @@ extension ProgramContext {
         )
         connectors.readsPipes = self.options.cluster == nil && self.options.settings.workerCount == nil
         connectors.observer = self.observer
+        connectors.views = self.options.viewFeeds.map { ProgramViews(of: self.source, feeds: $0) }
         connectors.spill = self.makeSpillStore()
         connectors.hasCheckpoints = self.options.streaming.stateDirectory != nil
         if case .cluster(let cluster) = self.options.actors {

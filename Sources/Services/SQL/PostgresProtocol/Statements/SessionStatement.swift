@@ -128,7 +128,7 @@ extension SQLParser {
     }
 
     private static let shownObjects: Set = [
-        "tables", "create", "secrets", "views", "materialized", "schemas", "functions",
+        "tables", "create", "secrets", "views", "materialized", "schemas", "functions", "changes", "jobs",
     ]
 
     func identifier() throws(QueryError) -> String {

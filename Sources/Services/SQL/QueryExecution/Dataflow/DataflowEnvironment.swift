@@ -27,6 +27,9 @@ package struct DataflowEnvironment {
     let parameters: [String: String]
     let resources: PlannedQuery.Resources
 
+    /// The materialized views that the dataflow reads, or nil if it is only planned.
+    package var views: ProgramViews?
+
     /// The callback that receives warnings about the input.
     package var note: @Sendable (String) -> Void = { _ in }
 

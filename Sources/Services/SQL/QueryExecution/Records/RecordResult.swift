@@ -28,6 +28,12 @@ package struct RecordResult: Sendable {
         self.limits = limits
     }
 
+    /// Creates the rules by which the changes of a materialized view become records such as `{:op "insert" :after ROW}`.
+    package init(changesOf fields: [Field], key: [Int], in environment: DataflowEnvironment) {
+        self.init(RecordInput(fields), limits: environment.limits)
+        (self.mode, self.writesChanges) = (.upsert(keys: key), true)
+    }
+
     /// Whether the records already have a field named `op`, the name used to mark a change as an addition or removal.
     package var hasChangeField: Bool {
         if case .fields(let fields) = self.form { fields.contains { $0.name == "op" } } else { false }

@@ -8,6 +8,10 @@ internal import SQLBinder
 extension UserFunction {
     /// Checks and compiles a user-defined function's lambda, reporting any errors at `range`.
     init(compiling definition: FunctionDefinition, at range: Range<Int>?) throws(QueryError) {
+        guard definition.dialect == nil else {
+            self.init(definition, code: nil)
+            return
+        }
         let source = SourceFile(name: definition.name, bytes: Array(definition.body.utf8))
         func refusal(_ problem: Diagnostic) -> QueryError {
             let message = "\(problem.message) (\(source.place(of: problem.range)))"
@@ -51,6 +55,7 @@ extension SourceFile {
 /// A per-thread virtual machine that evaluates the lambda of a user-defined SQL function.
 private final class LambdaKernel {
     private let definition: FunctionDefinition
+    private let isStrict: Bool
     private let index: FunctionIndex
     private let source: SourceFile
     private let machine: RecordMachine
@@ -60,10 +65,18 @@ private final class LambdaKernel {
     private static let start = SourceRange(start: 0, end: 0)
 
     init(_ definition: FunctionDefinition, _ program: CompiledProgram, _ index: FunctionIndex, source: SourceFile) {
-        self.definition = definition
+        let exchanged = { (type: SQLType) in type.isNested ? .json : type }
+        let parameters = definition.parameters.map { Field($0.name, exchanged($0.type)) }
+        self.definition = FunctionDefinition(
+            name: definition.name,
+            parameters: parameters,
+            type: exchanged(definition.type),
+            body: ""
+        )
+        self.isStrict = definition.isStrict
         self.index = index
         self.source = source
-        self.rows = RowBuilder([definition.type])
+        self.rows = RowBuilder([exchanged(definition.type)])
         self.machine = RecordMachine(program, limits: MachineLimits(), tables: []) { _ throws(EvaluationError) in
             throw EvaluationError(.host(message: "emit cannot be used in a SQL function"), at: Self.start)
         }
@@ -96,6 +109,7 @@ private final class LambdaKernel {
     }
 
     private func call(_ batch: ColumnBatch, row: Int) throws(EvaluationError) -> Value {
+        if self.isStrict, batch.columns.contains(where: { $0.isNull(row) }) { return .nil }
         self.arguments.removeAll(keepingCapacity: true)
         _ = try self.machine.beginRecord { arena throws(EvaluationError) in
             for (column, parameter) in zip(batch.columns, self.definition.parameters) {

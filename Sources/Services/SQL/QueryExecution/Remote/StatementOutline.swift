@@ -47,10 +47,7 @@ package struct StatementOutline {
     private var operands: [String] { self.words.dropFirst().map(\.text).filter { !Self.modifiers.contains($0) } }
 
     private var target: String { self.operands.dropFirst().first ?? "" }
-    var createdTable: String? {
-        self.verb == "create" && self.operands.first == "table"
-            ? self.target.split(separator: ".").last.map(String.init) : nil
-    }
+    var createdTable: String? { self.verb == "create" && self.operands.first == "table" ? self.target : nil }
     private var isSetting: Bool { ["set", "reset", "use"].contains(self.verb) }
     private var fillsTable: Bool { self.operands.first == "table" && self.operands.contains("as") }
 

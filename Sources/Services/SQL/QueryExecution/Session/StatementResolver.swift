@@ -157,6 +157,7 @@ final class StatementResolver: StatementComponent, TableResolver {
             if self.draft.settings.mode == .batch, self.session.server != nil || self.text.view != nil {
                 table = try (table as? StreamInputTable)?.openCurrentRows() ?? table
             }
+            if let captured = try self.capturedTable(table, reference) { table = captured }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {
@@ -165,6 +166,16 @@ final class StatementResolver: StatementComponent, TableResolver {
                 error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
             throw self.scope?.masking(error) ?? error
         }
+    }
+
+    /// Returns a table of a database as a view reads it from its capture, or nil if it is read directly.
+    private func capturedTable(_ table: any Table, _ reference: TableReference) throws(QueryError) -> (any Table)? {
+        guard self.text.view?.rules.contains(.readsCapture) == true, let changes = table as? StreamInputTable,
+            try self.streamFormats.transactionLog(of: reference) != nil,
+            let capture = self.scope?.catalog.materializedViews.first(where: \.isCapture)
+        else { return nil }
+        self.draft.followsViews = true
+        return StreamInputTable(capturing: changes, feed: try self.options.viewFeeds?(capture))
     }
 
     /// Returns the present rows of followed files if a connection's batch query reads them, and otherwise nil.

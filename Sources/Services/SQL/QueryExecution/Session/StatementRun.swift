@@ -58,9 +58,10 @@ final class StatementRun: StatementComponent {
             if try self.ledger.skipIfFinished(statement, writes: writes, after: self.deferred, self.runDeferred) {
                 continue
             }
-            var isDeferred = writes && (combinesWrites || self.deferred != nil)
+            let isCapture = self.text.view?.rules.contains(.isCapture) == true
+            var isDeferred = isCapture || writes && (combinesWrites || self.deferred != nil)
             guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
-            if statement.isQuery, let view = self.text.view {
+            if statement.isQuery, let view = self.text.view, !isCapture {
                 return try ViewQueryRunner(batches: self.batches, streams: self.streams).run(view, self.draft)
             }
             // A stream never ends, so it must start together with the statements that follow it.

@@ -199,7 +199,9 @@ struct DefinitionBuilder: StatementComponent {
 
     private func resolve(_ table: TableDefinition, isDeclared: Bool, in definition: inout Definition) throws(QueryError)
     {
-        guard var reference = table.external else { return }
+        guard var reference = table.external else {
+            throw QueryError("unsupported", "a stored table needs the option path or connector")
+        }
         try self.resolver.scope?.checkAccess(to: reference)
         // This checks the names of the connector and its options, and contacts nothing.
         _ = try self.streamFormats.isStreamOnly(reference)

@@ -6,6 +6,7 @@ internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
+internal import StreamQuery
 internal import TableKit
 internal import Units
 
@@ -47,6 +48,22 @@ struct GenerationBuilder: StatementComponent {
 
     /// Returns the generation that has the newest rules with which the query can be planned.
     func candidate() throws(QueryError) -> Candidate {
+        let own = try self.candidateWithOwnSlots()
+        guard self.supportsRules, own.generation.isStreaming,
+            let rules = ViewJob(script: Array(own.generation.script.utf8))?.rules,
+            CaptureChoice(for: own.generation.script, in: self.scope.catalog, self.streamFormats) != nil
+        else { return own }
+        do {
+            let shared = try self.candidate(with: rules.union(.readsCapture))
+            return shared.generation.capture == nil ? own : shared
+        } catch {
+            // A temporal join needs the versions that a capture does not keep.
+            guard error.code == "unsupported" else { throw error }
+            return own
+        }
+    }
+
+    private func candidateWithOwnSlots() throws(QueryError) -> Candidate {
         guard self.supportsRules, !(try self.options().job.isBatch) else { return try self.candidate(with: []) }
         let views = self.scope.tables.keys.compactMap { self.scope.catalog[.relation($0)] }
         let follows =
@@ -73,15 +90,25 @@ struct GenerationBuilder: StatementComponent {
         job.rules = job.isBatch ? [] : rules
         try self.checkInputs(job)
         let (head, entropy) = (self.head(job), SystemEntropy())
-        let script =
+        var script =
             head + String(decoding: self.query.source[self.query.rangeWithHint], as: UTF8.self) + "\n;"
             + (try self.pinnedLines(expands: job.rules.contains(.followsViews) && !options.allowsSkew))
+        let capture =
+            job.rules.contains(.readsCapture)
+            ? CaptureChoice(for: script, in: self.scope.catalog, self.streamFormats) : nil
+        script += capture?.pinnedLines ?? ""
         guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
             let limit = JobSubmission.sourceBytesLimit >> 20
             throw QueryError("limit-exceeded", "the view and the definitions that it uses exceed \(limit) MiB")
         }
         let plan: PlannedView
         do { plan = try self.plan(script) } catch { throw self.explaining(error, of: job, offset: head.utf8.count) }
+        for case let table as StreamInputTable in plan.draft.inputs.map(\.table)
+        where job.isBatch && table.stored == nil && table.snapshot == nil {
+            let message =
+                "a view with the option refresh cannot read '\(table.streaming.name)', which only a stream can read"
+            throw QueryError("unsupported", message, help: "remove refresh, or declare a second table without follow")
+        }
         var definition = self.view.definition
         definition.traits = self.supportsRules ? plan.stream?.viewTraits : nil
         let logs = try plan.draft.inputs.map { input throws(QueryError) in
@@ -92,6 +119,7 @@ struct GenerationBuilder: StatementComponent {
         var generation = Generation(id: id, script: script, definition: definition)
         (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
         generation.isStreaming = plan.stream != nil
+        if let parts = plan.stream?.capturedParts, !parts.isEmpty { generation.capture = capture?.use(of: parts) }
         return Candidate(generation: generation, plan: plan, warnings: self.warnings(about: plan, options))
     }
 
@@ -139,7 +167,10 @@ struct GenerationBuilder: StatementComponent {
     /// Whether the query, or any view that it could expand, may read the current time.
     private var mentionsClock: Bool {
         var names = MentionedNames(in: Array(self.query.source[self.query.range]))
-        for object in self.scope.catalog.ancestors(of: self.view) { names.add(Array(object.definition.text.utf8)) }
+        for object in self.scope.catalog.ancestors(of: self.view) {
+            names.add(Array(object.definition.text.utf8))
+            if object.kind == .function, let function = try? object.function() { names.add(Array(function.body.utf8)) }
+        }
         return !names.calls.isDisjoint(with: Self.clockCalls) || !names.words.isDisjoint(with: Self.clockWords)
     }
 
@@ -165,10 +196,9 @@ struct GenerationBuilder: StatementComponent {
         warnings += Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted().map {
             "the view does not follow changes to '\($0)', even with REFRESH; \(periodic), or read \(live)"
         }
-        guard stream.readsClock else { return warnings }
+        guard stream.readsClock, stream.clockWarning == nil else { return warnings }
         return warnings + [
-            "the view does not update the values that it computes from the current time; compare a column with now() "
-                + "in WHERE, use the current time in the queries that read the view, or \(periodic)"
+            "the view does not update the values that it computes from the current time; compute them in the queries that read the view"
         ]
     }
 
@@ -193,7 +223,10 @@ struct GenerationBuilder: StatementComponent {
             throw refusal("both follow a stream and read the materialized view '\(name)'", help)
         }
         guard self.draft.inputs.allSatisfy({ $0.reference.options["slot"] == nil }) else {
-            throw refusal("read a table that has the option slot", "remove it; each view has its own replication slot")
+            throw refusal(
+                "read a table that has the option slot",
+                "remove it; Weir chooses the replication slots of views"
+            )
         }
     }
 

@@ -32,7 +32,10 @@ struct LocalDefinitions: StatementComponent {
             self.session.localSecrets[PinnedObjects.parameter(creation.name.key)] = value
             return nil
         case .createTable(let creation, _):
-            guard let path = self.options.fixtures[creation.name.key] else { return statement }
+            let names = [creation.name.schema.map { "\($0).\(creation.name.key)" }, creation.name.key].compactMap(
+                \.self
+            )
+            guard let path = names.lazy.compactMap({ self.options.fixtures[$0] }).first else { return statement }
             // The padding keeps the positions of errors.
             let padded =
                 Array(repeating: UInt8(ascii: " "), count: statement.range.lowerBound)

@@ -126,7 +126,7 @@ struct StoredCommandRunner: StatementComponent {
         case .changes: return []
         case .functions: return state.names(in: .function)
         case .views: return state.objects.filter { $0.kind == .view }.map(\.name)
-        case .materializedViews: return state.materializedViews.map(\.name)
+        case .materializedViews: return state.objects.filter { $0.kind == .materializedView }.map(\.name)
         }
     }
 

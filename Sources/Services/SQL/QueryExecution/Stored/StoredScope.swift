@@ -60,12 +60,14 @@ final class StoredScope: StoredObjects {
 
     func hasRelation(named name: String) -> Bool {
         let key = ObjectKey.relation(name)
-        return self.catalog[key] != nil && self.visible?.contains { $0.key == key } != false
+        return self.catalog[key]?.isCapture == false && self.visible?.contains { $0.key == key } != false
     }
 
     func relation(named name: String) throws(QueryError) -> StoredRelation? {
         let key = ObjectKey.relation(name)
         guard self.hasRelation(named: name), let object = self.catalog[key] else {
+            // Tools take the schema that is named like the usual user to be on the search path.
+            if key.name == "views" { return try self.relation(named: Self.systemSchema + ".views") }
             guard key.name.hasPrefix(Self.systemSchema + ".") else { return nil }
             if self.tables[key.name] == nil { self.tables[key.name] = try self.systemTable(key.name) }
             return self.tables[key.name].map { StoredRelation(key.name, .rows($0), fields: $0.fields) }
@@ -88,7 +90,8 @@ final class StoredScope: StoredObjects {
     private func rows(of view: StoredObject) throws(QueryError) -> any Table {
         self.tables[view.key.name] = try self.viewTable?(view)
         if let table = self.tables[view.key.name] { return table }
-        let help = "read it in a SQL stream or on a SQL connection, or put its query in a plain view and read that"
+        let help =
+            "read its changes with (source NAME (stored-table \"\(view.name)\")), or submit the query as a SQL file"
         throw QueryError("unsupported", "this job cannot read \(view.title)", help: help)
     }
 
@@ -192,8 +195,8 @@ extension Definition {
 extension StoredObject {
     func function() throws(QueryError) -> FunctionDefinition? {
         guard case .createFunction(_, let syntax) = try self.statement().kind else { return nil }
-        let fields = syntax.parameters.map { Field($0.name.text, $0.type) }
-        return FunctionDefinition(name: self.key.name, parameters: fields, type: syntax.type, body: syntax.body)
+        let dialect = try Dialect(named: self.definition.settings[Dialect.setting] ?? "weir")
+        return FunctionDefinition(syntax, name: self.key.name, dialect: dialect)
     }
 
     func statement() throws(QueryError) -> Statement {

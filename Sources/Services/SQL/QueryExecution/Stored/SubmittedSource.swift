@@ -21,6 +21,9 @@ package struct SubmittedSource {
         let isWritten: Bool
     }
 
+    /// The name and the items of each form `(source NAME CALL)`, by the start of the call's first item.
+    private var sources: [Int: (name: String, range: Range<Int>)] = [:]
+
     private static let form = "stored-table"
 
     /// The forms and options whose argument is a sink.
@@ -68,6 +71,9 @@ package struct SubmittedSource {
         }
         if words.contains("time") { self.hasEventTime = true }
         if words.first == "sql" { self.hasQuery = true }
+        if words.first == "source", items.count == 3, case .list(let call) = items[2].kind, call.count == 2 {
+            self.sources[call[0].range.start] = (words[1], items[0].range.start..<items[2].range.end)
+        }
         if words.first == Self.form, items.count > 1, case .string(let name) = items[1].kind {
             let range = items[0].range.start..<items[1].range.end
             self.calls.append(TableCall(name: name, range: range, options: words, isWritten: isWritten))
@@ -91,12 +97,21 @@ package struct SubmittedSource {
     package func pinning(_ catalog: CatalogState, connectors: any ConnectorResolver) throws(QueryFailure) -> [UInt8] {
         var (bytes, keys) = (self.source.bytes, self.names.keys(in: catalog))
         for call in self.calls.sorted(by: { $0.range.lowerBound > $1.range.lowerBound }) {
+            let source =
+                catalog[Self.key(of: call)]?.kind == .materializedView ? self.sources[call.range.lowerBound] : nil
             let outcome = DeepStack.run {
-                Result { () throws(QueryError) in try self.text(of: call, catalog, connectors) }
+                Result { () throws(QueryError) in
+                    if let source {
+                        Self.text(ofView: Self.key(of: call), as: source.name)
+                    } else {
+                        try self.text(of: call, catalog, connectors)
+                    }
+                }
             }
+            if source != nil { keys.append(Self.key(of: call)) }
             do throws(QueryError) {
-                let lineBreaks = bytes[call.range].filter { $0 == UInt8(ascii: "\n") }
-                bytes.replaceSubrange(call.range, with: Array(try outcome.get().utf8) + lineBreaks)
+                let lineBreaks = bytes[source?.range ?? call.range].filter { $0 == UInt8(ascii: "\n") }
+                bytes.replaceSubrange(source?.range ?? call.range, with: Array(try outcome.get().utf8) + lineBreaks)
             } catch {
                 let range = SourceRange(start: call.range.lowerBound, end: call.range.upperBound)
                 let problem = Diagnostic(.error, error.code, error.message, help: error.help, at: range)
@@ -110,6 +125,13 @@ package struct SubmittedSource {
 
     private static func key(of call: TableCall) -> ObjectKey {
         .relation(String(call.name.lowercased().trimmingPrefix("public.")))
+    }
+
+    /// Returns the items that replace those of a view's source form, as ``ProgramViews`` expects them.
+    private static func text(ofView view: ObjectKey, as name: String) -> String {
+        let map = JSONValue.string(ProgramViews.mapName(of: view)).text
+        return
+            "source \(name)-checkpoints (changes (distributed-map \(map)))) (flow \(name) \(name)-checkpoints (columns :n 'bigint)"
     }
 
     /// Throws if a program would read other rows than a query of the table returns.
@@ -145,7 +167,12 @@ package struct SubmittedSource {
             let reference = table.external
         else {
             let help =
-                catalog[key] == nil ? "SHOW TABLES lists them" : "read a view with (sql \"SELECT …\") in a dataflow"
+                switch catalog[key]?.kind {
+                case nil: "SHOW TABLES lists them"
+                case .materializedView:
+                    "a dataflow reads a materialized view with (source NAME (stored-table \"\(call.name)\")), without options"
+                default: "read a view with (sql \"SELECT …\") in a dataflow"
+                }
             throw QueryError("unknown-table", "there is no stored table '\(call.name)'", help: help)
         }
         if !call.isWritten { try self.checkSource(table, reference) }

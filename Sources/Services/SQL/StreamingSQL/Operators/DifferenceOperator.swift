@@ -7,59 +7,123 @@ internal import StreamOperators
 internal import StreamQuery
 internal import ViewSnapshots
 
-/// The operator that turns the checkpoints of a materialized view into changes.
+/// The operator that turns the checkpoints of a materialized view, or of one table of a capture, into changes.
 ///
-/// Its state is the view's rows as it last read them. A whole difference precedes the next barrier, so a checkpoint of
-/// this stream has one checkpoint of the view.
-final class DifferenceOperator: StreamOperator {
+/// Its state is the columns that the query reads, as it last read them. A whole difference precedes the next barrier, so
+/// a checkpoint of this stream has one checkpoint of the view.
+final class DifferenceOperator: StreamOperator, MemoryHolder {
+    /// A version of the input, with the positions of the stored columns in it.
+    private typealias Input = (version: ViewVersion, columns: [Int])
+
+    private enum Work {
+        /// Collects the whole input, to compare it with the stored rows.
+        case collecting(ViewDifference, Input, StoredRows)
+        case emitting(ViewDifference, Input, isProjected: Bool)
+    }
+
     private let source: ViewSource
-    private let wanted: [Field]
+
+    /// The columns in the order of their names, in which they are stored, and their positions in the output.
+    private let stored: [Field]
+    private let output: [Int]
 
     /// Whether the stream waits for its own replacement if it cannot follow the view, instead of failing.
     private let waitsForReplacement: Bool
+    private let failures: FailedRows
+
+    /// The checkpoint of a capture to which all of its readers in this stream advance at a barrier.
+    private let agreed: BarrierValue<ViewFeedState>
+    private var round: Int
 
     /// The rows, or nil in the subtasks that only pass on the watermark.
     private var rows: StoredRows?
 
-    /// The names of the columns of those rows.
-    private var names: [String] = []
+    /// The version that the rows equal, unless they were restored.
+    private var previous: ViewVersion?
     private var number: Int64 = 0
-
-    /// The differences that remain to be emitted, each with the positions of the wanted columns and its sign.
-    private var pending: [(changes: ViewDifference, columns: [Int], isNegated: Bool)] = []
-    private var first: ChangeBatch?
+    private var work: Work?
+    private var rest: ChangeBatch?
+    private var isFlushing = false
     private(set) var watermark = Int64.min
 
     init(
         _ source: ViewSource,
         reading wanted: [Field],
         isInView: Bool,
+        agreeing agreed: BarrierValue<ViewFeedState>,
+        failures: FailedRows,
         _ context: StreamContext,
         spillDirectory: String
     ) throws(QueryError) {
-        (self.source, self.wanted, self.waitsForReplacement) = (source, wanted, isInView)
-        self.rows = context.ownsSingleKey ? StoredRows(context, spillDirectory: spillDirectory) : nil
+        let stored = wanted.sorted { $0.name < $1.name }
+        (self.source, self.stored, self.output) = (source, stored, wanted.compactMap(stored.firstIndex))
+        (self.waitsForReplacement, self.failures, self.agreed, self.round) = (isInView, failures, agreed, agreed.round)
+        guard context.ownsSingleKey else { return }
+        let key = (source.part?.key ?? source.traits.key ?? []).compactMap(stored.map(\.name).firstIndex)
+        self.rows = StoredRows(context, spillDirectory: spillDirectory)
+        try self.rows?.start(
+            try ViewLayout(stored.map(\.type.storage) + (self.hasErrorColumn ? [.bytes] : []), key: key)
+        )
+        context.holders.add(self)
     }
 
-    func take(_ batch: ChangeBatch, input: Int) throws(QueryError) { try self.follow() }
+    /// Whether the stored rows end with the error of a value, which also gives a column to rows without any.
+    private var hasErrorColumn: Bool { self.source.part != nil || self.stored.isEmpty }
 
-    /// Reads the view before the first barrier, at which a new stream would otherwise take it to be empty.
-    func flush() throws(QueryError) { if self.number == 0 { try self.follow() } }
+    func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        if self.source.part == nil, let state = self.source.feed?.state { try self.follow(state) }
+    }
 
-    func advance(to watermark: Int64) { if watermark == .max { self.watermark = watermark } }
+    func flush() throws(QueryError) {
+        self.isFlushing = true
+        guard let feed = self.source.feed else { return }
+        if self.source.part != nil {
+            if self.rows != nil { try self.follow(self.agreed.value(after: &self.round) { feed.state }) }
+        } else if self.number == 0 {
+            // A new stream would otherwise take the view to be empty.
+            try self.follow(feed.state)
+        }
+    }
+
+    func advance(to watermark: Int64) {
+        if watermark == .max || self.source.traits.timeColumn == nil { self.watermark = watermark }
+    }
     func expire(now: Int64) {}
 
-    private func follow() throws(QueryError) {
-        guard let state = self.source.feed?.state, let new = state.version,
-            exchange(&self.number, with: state.number) != state.number
-        else { return }
-        guard let obstacle = try self.start(new) else {
-            if self.source.traits.timeColumn != nil {
-                self.watermark = max(self.watermark, min(new.watermark, .max - 1))
-            }
-            if self.rows != nil { self.source.report(obstacle: nil) }
-            return
+    private func follow(_ state: ViewFeedState) throws(QueryError) {
+        guard exchange(&self.number, with: state.number) != state.number else { return }
+        var need = self.source.part
+        need?.fields = self.stored
+        guard
+            let new = state.versions.first(where: { version in need.map { version.part?.serves($0) == true } ?? true })
+        else {
+            return self.source.report(
+                obstacle:
+                    "the capture of the database lacks columns of '\(self.source.summary)' that the view reads, until its next snapshot"
+            )
         }
+        let columns = self.stored.compactMap { field in
+            new.fields.firstIndex { $0.name == field.name && $0.type == field.type }
+        }
+        guard columns.count == self.stored.count else { return try self.stop(because: "its columns have changed") }
+        guard new.traits.implies(self.source.traits) else {
+            return try self.stop(because: "its key, its event time or the kind of its changes is different")
+        }
+        guard self.rows != nil else { return self.finish(new) }
+        if let old = self.previous, old.fields == new.fields, old.rows.layout == new.rows.layout {
+            return self.work = .emitting(try new.rows.changes(since: old.rows), (new, columns), isProjected: false)
+        }
+        try self.rows?.commit()
+        let all = try new.rows.changes(since: nil)
+        self.work =
+            if let rows = self.rows, rows.snapshot?.rowCount ?? 0 > 0 {
+                .collecting(all, (new, columns), try rows.emptied())
+            } else {
+                .emitting(all, (new, columns), isProjected: false)
+            }
+    }
+
+    private func stop(because obstacle: String) throws(QueryError) {
         let message = "cannot follow the materialized view '\(self.source.summary)' any further, because \(obstacle)"
         guard self.waitsForReplacement else {
             throw QueryError(
@@ -71,74 +135,86 @@ final class DifferenceOperator: StreamOperator {
         self.source.report(obstacle: message + "; ALTER MATERIALIZED VIEW … REBUILD builds this view again")
     }
 
-    /// Starts to emit the changes that lead to a version, or returns why the stream cannot accept them.
-    private func start(_ new: ViewVersion) throws(QueryError) -> String? {
-        let columns = self.wanted.compactMap { field in
-            new.fields.firstIndex { $0.name == field.name && $0.type == field.type }
+    private func finish(_ version: ViewVersion) {
+        if self.source.traits.timeColumn != nil {
+            self.watermark = max(self.watermark, min(version.watermark, .max - 1))
         }
-        guard columns.count == self.wanted.count else { return "its columns have changed" }
-        guard new.traits.implies(self.source.traits) else {
-            return "its key, its event time or the kind of its changes is different"
-        }
-        guard let rows = self.rows else { return nil }
-        let (old, names) = (rows.snapshot, new.fields.map(\.name))
-        var pending: [(changes: ViewDifference, columns: [Int], isNegated: Bool)]
-        if let old, names != self.names || old.layout.storages != new.rows.layout.storages {
-            let earlier = self.wanted.compactMap { self.names.firstIndex(of: $0.name) }
-            guard earlier.map({ old.layout.storages[$0] }) == self.wanted.map(\.type.storage) else {
-                return "its columns have changed"
-            }
-            pending = [
-                (try old.changes(since: nil), earlier, true), (try new.rows.changes(since: nil), columns, false),
-            ]
-        } else {
-            pending = [(try new.rows.changes(since: old), columns, false)]
-        }
-        // All retractions precede the insertions.
-        let first = Self.next(of: &pending)
-        if self.source.traits.onlyAppends, first?.weights?.int64s[0] ?? 1 < 0 {
-            return "rows have been removed from it"
-        }
-        (self.pending, self.first, self.names) = (pending, first, names)
-        try self.rows?.adopt(new.rows)
-        return nil
+        guard self.rows != nil else { return }
+        self.previous = version
+        self.source.report(obstacle: nil)
     }
 
-    private static func next(
-        of pending: inout [(changes: ViewDifference, columns: [Int], isNegated: Bool)]
-    ) -> ChangeBatch? {
-        while let (difference, columns, isNegated) = pending.first {
-            guard let changes = difference.next() else {
-                pending.removeFirst()
-                continue
-            }
-            let selected = ChangeBatch(
-                ColumnBatch(columns.map { changes.rows.columns[$0] }, count: changes.count),
-                weights: changes.weights
-            )
-            return isNegated ? selected.negated : selected
+    private func projected(_ changes: ChangeBatch, _ input: Input) -> ChangeBatch {
+        var columns = input.columns.map { changes.rows.columns[$0] }
+        if self.source.part != nil, let errors = changes.rows.columns.last {
+            columns.append(CellErrors.messages(in: errors, about: self.stored.map(\.name)))
+        } else if self.hasErrorColumn {
+            columns.append(Column(.bytes, repeating: .null, count: changes.count))
         }
-        return nil
+        return ChangeBatch(ColumnBatch(columns, count: changes.count), weights: changes.weights)
     }
 
-    func next() -> ChangeBatch? {
-        guard var changes = self.first.take() ?? Self.next(of: &self.pending) else { return nil }
+    func next() throws(QueryError) -> ChangeBatch? {
+        var result = self.rest.take()
+        if result == nil { result = try self.step() }
         // The stages after an input that only appends expect no weights.
-        if self.source.traits.onlyAppends { self.first = changes.takeUnitRows() }
-        return changes
+        if self.source.traits.onlyAppends { self.rest = result?.takeUnitRows() }
+        return result
     }
 
-    func freeze(_ checkpoint: Int64) -> [RowStatePiece] {
-        self.rows?.freeze(checkpoint, heading: self.names.map { Array($0.utf8) }) ?? []
-    }
-
-    func settle(_ checkpoint: Int64, isStored: Bool) { self.rows?.settle(isStored: isStored) }
-
-    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
-        if let heading = try self.rows?.restore(chunk, piece: piece) {
-            self.names = heading.map { String(decoding: $0, as: UTF8.self) }
+    private func step() throws(QueryError) -> ChangeBatch? {
+        switch self.work.take() {
+        case nil:
+            if exchange(&self.isFlushing, with: false) { try self.rows?.commit() }
+            return nil
+        case .collecting(let all, let input, var collected):
+            if let changes = all.next() {
+                try collected.add(self.projected(changes, input))
+                self.work = .collecting(all, input, collected)
+            } else {
+                try collected.commit()
+                let difference = try collected.snapshot?.changes(since: self.rows?.snapshot)
+                self.work = difference.map { .emitting($0, input, isProjected: true) }
+            }
+        case .emitting(let difference, let input, let isProjected):
+            guard let found = difference.next() else {
+                self.finish(input.version)
+                break
+            }
+            // All retractions precede the insertions, so nothing has been emitted yet.
+            guard !self.source.traits.onlyAppends || found.weights?.int64s[0] ?? 1 > 0 else {
+                try self.stop(because: "rows have been removed from it")
+                break
+            }
+            self.work = .emitting(difference, input, isProjected: isProjected)
+            return try self.accept(isProjected ? found : self.projected(found, input))
         }
+        return ChangeBatch(ColumnBatch(self.output.map { Column(self.stored[$0].type.storage, count: 0) }, count: 0))
     }
+
+    /// Stores changes, and returns those without errors.
+    private func accept(_ changes: ChangeBatch) throws(QueryError) -> ChangeBatch {
+        try self.rows?.add(changes)
+        let rows = ColumnBatch(self.output.map { changes.rows.columns[$0] }, count: changes.count)
+        let result = ChangeBatch(rows, weights: changes.weights)
+        guard self.hasErrorColumn, let errors = changes.rows.columns.last,
+            (0..<rows.count).contains(where: { !errors.isNull($0) })
+        else { return result }
+        for row in 0..<rows.count {
+            guard case .bytes(let message) = errors[row] else { continue }
+            try self.failures.add(
+                row,
+                of: result,
+                QueryError("invalid-value", String(decoding: message, as: UTF8.self))
+            )
+        }
+        return result.gathered(Selection((0..<rows.count).filter(errors.isNull)))
+    }
+
+    func shrink() throws(QueryError) { try self.rows?.shrink() }
+    func freeze(_ checkpoint: Int64) -> [RowStatePiece] { self.rows?.freeze(checkpoint, heading: []) ?? [] }
+    func settle(_ checkpoint: Int64, isStored: Bool) { self.rows?.settle(isStored: isStored) }
+    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) { _ = try self.rows?.restore(chunk, piece: piece) }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
         try self.rows?.finishRestoring(keeping: pieces)

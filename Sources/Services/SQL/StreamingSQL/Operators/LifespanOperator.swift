@@ -10,22 +10,13 @@ internal import ViewSnapshots
 
 /// The time at which all comparisons of one view are evaluated, which advances at each barrier.
 final class BarrierClock: Sendable {
-    private let state = Mutex<(round: Int, microseconds: Int64)>((0, 0))
+    let microseconds = BarrierValue<Int64>()
     private let alarms = Atomic<Int64>(0)
 
     /// A number that changes when a barrier is needed, because a row has reached its time.
     var alarmCount: Int64 { self.alarms.load(ordering: .relaxed) }
 
     func raiseAlarm() { self.alarms.add(1, ordering: .relaxed) }
-
-    /// Returns the time of the barrier after the given round; the first operator to reach that barrier reads the clock.
-    func time(after round: inout Int) -> Int64 {
-        self.state.withLock { state in
-            if state.round <= round { state = (state.round + 1, SystemWallClock().millisecondsSince1970 * 1_000) }
-            round = state.round
-            return state.microseconds
-        }
-    }
 }
 
 /// An operator that emits the rows which satisfy a comparison with the current time, and updates them as it passes.
@@ -36,7 +27,7 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
     private let fields: [Field]
     private let bound: Evaluator
     private let clock: BarrierClock
-    private var round = 0
+    private var round: Int
 
     /// The rows, or nil in the subtasks that receive none.
     private var rows: StoredRows?
@@ -58,7 +49,7 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
         spillDirectory: String
     ) throws(QueryError) {
         (self.step, self.fields, self.clock) = (step, types.map { Field("", $0) }, clock)
-        self.bound = try Evaluator([step.bound])
+        (self.bound, self.round) = (try Evaluator([step.bound]), clock.microseconds.round)
         guard context.ownsSingleKey else { return }
         self.rows = StoredRows(context, spillDirectory: spillDirectory)
         try self.rows?.start(try ViewLayout(types.map(\.storage), key: [step.column]))
@@ -103,7 +94,8 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
     func flush() throws(QueryError) {
         guard self.rows != nil else { return }
         try self.rows?.commit()
-        let old = exchange(&self.threshold, with: try self.threshold(at: self.clock.time(after: &self.round)))
+        let now = self.clock.microseconds.value(after: &self.round) { SystemWallClock().millisecondsSince1970 * 1_000 }
+        let old = exchange(&self.threshold, with: try self.threshold(at: now))
         guard self.threshold > self.nextValue, let snapshot = self.rows?.snapshot else { return }
         let table = ViewTable("", self.fields, snapshot)
         let range = ColumnBound(field: self.step.column, lower: .int64(old), upper: .int64(self.threshold - 1))

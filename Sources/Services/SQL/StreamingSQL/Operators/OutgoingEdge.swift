@@ -2,6 +2,7 @@ internal import Columns
 internal import Engine
 internal import Expressions
 internal import StreamOperators
+internal import StreamPlanning
 internal import StreamQuery
 internal import Synchronization
 
@@ -26,7 +27,7 @@ final class OutgoingEdge {
     private let parallelism: Int
     /// A factory that creates the edge's steps without the routing step.
     ///
-    /// It is set only if rows that cause errors are skipped.
+    /// It is set only if rows that cause errors are skipped, or are named in the error of a view.
     private let makeSteps: (() throws(QueryError) -> EdgeOperator)?
     private var steps: EdgeOperator?
     /// The aggregate arguments of the next stage that can fail, which are tried while a row can still be skipped.
@@ -44,7 +45,8 @@ final class OutgoingEdge {
         _ context: StreamContext,
         _ lookups: StreamLookups,
         channel: ExternalChannel,
-        skipsErrors: Bool
+        skipsErrors: Bool,
+        namesFailedRows: Bool = false
     ) throws(QueryError) {
         self.channel = channel
         self.parallelism = context.parallelism
@@ -63,7 +65,8 @@ final class OutgoingEdge {
         default: self.leadsToWindow = false
         }
         let calls = stage.operation.aggregateCalls.filter { $0.expressions.contains(where: \.canFail) }
-        guard skipsErrors, !edge.steps.isEmpty || !calls.isEmpty else {
+        let isTried = skipsErrors ? !edge.steps.isEmpty : edge.steps.flatMap(\.expressions).contains(where: \.canFail)
+        guard skipsErrors || namesFailedRows && edge.updates, isTried || !calls.isEmpty else {
             self.edge = try EdgeOperator(edge, into: stage, context, lookups)
             self.makeSteps = nil
             return

@@ -36,8 +36,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     private let holders: MemoryHolders
     private let ports: [Port]
     private let edges: [OutgoingEdge]
-    private let withheld: WithheldRows
-    private let skipped: SkippedRows?
+    private let failures: FailedRows
     /// The converter from incoming records to rows, if this stage is an input of a dataflow's query.
     private let intake: RecordIntake?
     /// The function that passes rows to the destination of a sink stage.
@@ -64,8 +63,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         holders: MemoryHolders,
         ports: [Port],
         edges: [OutgoingEdge],
-        withheld: WithheldRows,
-        skipped: SkippedRows?,
+        failures: FailedRows,
         intake: RecordIntake?,
         write: ((ChangeBatch) throws(QueryError) -> Void)?,
         flushesOnTicks: Bool,
@@ -77,8 +75,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         (self.operation, self.holders) = (operation, holders)
         self.ports = ports
         self.edges = edges
-        self.withheld = withheld
-        self.skipped = skipped
+        self.failures = failures
         self.intake = intake
         self.write = write
         self.flushesOnTicks = flushesOnTicks
@@ -141,7 +138,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         case .advance(let watermark): try self.operation.advance(to: watermark)
         case .expire: try self.operation.expire(now: SystemWallClock().millisecondsSince1970)
         case .flush: try self.operation.flush()
-        case .checkWithheld: return try self.withheld.check()
+        case .checkWithheld: return try self.failures.settle()
         case .flushEdges:
             for edge in self.edges { try edge.flush() }
             self.busyEdge = 0
@@ -151,7 +148,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     }
 
     private func stepOperator() throws(QueryError) {
-        defer { self.count(self.skipped?.takeRecords() ?? []) }
+        defer { self.count(self.failures.skipped?.takeRecords() ?? []) }
         guard let changes = try self.operation.next() else {
             self.isBusy = false
             guard self.operation.watermark > self.watermark else { return }
@@ -164,10 +161,9 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         try self.write?(changes)
         var failed: Set<Int> = []
         for edge in self.edges {
-            // A row is reported once, although it may fail for several readers, and again when it is retracted.
-            for failure in try edge.take(changes) where changes.weights?.int64s[failure.row] ?? 1 > 0 {
-                guard failed.insert(failure.row).inserted else { continue }
-                try self.skipped?.add(changes.rows[failure.row..<failure.row + 1], failure.error)
+            // A row is reported once, although it may fail for several readers.
+            for failure in try edge.take(changes) where failed.insert(failure.row).inserted {
+                try self.failures.add(failure.row, of: changes, failure.error)
             }
         }
         self.busyEdge = 0

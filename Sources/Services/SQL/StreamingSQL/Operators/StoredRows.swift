@@ -21,6 +21,13 @@ struct StoredRows {
         self.space = RunSpace(memoryBytes: context.memoryBytes, spillDirectory: spillDirectory)
     }
 
+    /// Returns an empty list with the same layout, which shares the memory of this one.
+    func emptied() throws(QueryError) -> StoredRows {
+        var other = self
+        if let layout = self.snapshot?.layout { try other.start(layout) }
+        return other
+    }
+
     var snapshot: ViewSnapshot? { self.writer?.snapshot }
 
     mutating func start(_ layout: ViewLayout) throws(QueryError) {
@@ -32,11 +39,6 @@ struct StoredRows {
             limitBytes: ViewSnapshot.byteLimit,
             error: error
         )
-    }
-
-    mutating func adopt(_ snapshot: ViewSnapshot) throws(QueryError) {
-        if self.writer == nil { try self.start(snapshot.layout) }
-        self.writer?.adopt(snapshot)
     }
 
     mutating func add(_ changes: ChangeBatch) throws(QueryError) { try self.writer?.add(changes) }
@@ -55,7 +57,7 @@ struct StoredRows {
             checkpoint: checkpoint,
             index: 0,
             keyCount: 0,
-            content: Heading(bytes: message.bytes)
+            content: FrozenBytes(bytes: message.bytes)
         )
         return [first] + pieces.map { RowStatePiece($0, at: checkpoint, prefix: Self.prefix, offset: 1) }
     }
@@ -97,7 +99,8 @@ struct StoredRows {
     }
 }
 
-private struct Heading: FrozenRowState {
+/// A piece that consists of one chunk.
+struct FrozenBytes: FrozenRowState {
     let bytes: [UInt8]
 
     func encode(_ write: ([UInt8]) throws -> Void) throws { try write(self.bytes) }

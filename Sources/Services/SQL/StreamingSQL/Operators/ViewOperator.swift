@@ -17,11 +17,16 @@ struct ViewStage: Sendable {
     private(set) var traits = RowTraits()
 
     /// Turns the sink of a query into the stage of a view, which receives all rows in one subtask.
-    init(_ job: ViewJob, of output: StreamDraft.Output, in query: inout StreamQuery) throws(QueryError) {
+    init(_ job: ViewJob, of output: StreamDraft.Output, side: Int, in query: inout StreamQuery) throws(QueryError) {
         (self.job, self.fields) = (job, output.fields)
+        guard
+            let position = query.stages.lastIndex(where: {
+                if case .sink(side, _) = $0.operation { true } else { false }
+            })
+        else { preconditionFailure("every output has a sink") }
         self.time = job.retain == nil ? nil : query.resultTimes[0]
         guard job.retain == nil || self.time != nil else { throw ViewJob.retentionError }
-        var stage = query.stages.removeLast()
+        var stage = query.stages[position]
         if case .sink(_, .changes(let proven?)) = stage.operation, !proven.isEmpty {
             self.traits.key = proven.map { output.fields[$0].name }
         }
@@ -38,7 +43,7 @@ struct ViewStage: Sendable {
         stage.label = "store the view by " + self.layout.key.map { output.fields[$0].name }.joined(separator: ", ")
         // The key is not part of the signature, because a restored view keeps the key of its checkpoint.
         stage.shape += (stage.shape.isEmpty ? "" : "; ") + "view of \(self.layout.storages.map(\.rawValue))"
-        query.stages.append(stage)
+        query.stages[position] = stage
     }
 }
 
@@ -50,9 +55,18 @@ final class ViewOperator: StreamOperator, MemoryHolder {
     private var writer: ViewWriter?
     private(set) var watermark = Int64.min
 
-    init(_ stage: ViewStage, _ context: StreamContext, spillDirectory: String) throws(QueryError) {
-        self.stage = stage
+    /// The errors of the view's rows, and the stages that skip such rows instead.
+    private let errors: (all: RowErrors, skipping: Set<String>)
+
+    init(
+        _ stage: ViewStage,
+        errors: (RowErrors, Set<String>),
+        _ context: StreamContext,
+        spillDirectory: String
+    ) throws(QueryError) {
+        (self.stage, self.errors) = (stage, errors)
         guard context.ownsSingleKey else { return }
+        self.errors.all.removeAll()
         let space = RunSpace(memoryBytes: context.memoryBytes, spillDirectory: spillDirectory)
         self.writer = try ViewWriter(
             stage.layout,
@@ -85,12 +99,23 @@ final class ViewOperator: StreamOperator, MemoryHolder {
     func next() -> ChangeBatch? { nil }
 
     func freeze(_ checkpoint: Int64) -> [RowStatePiece] {
-        (self.writer?.freeze(checkpoint) ?? []).map { RowStatePiece($0, at: checkpoint) }
+        let pieces = (self.writer?.freeze(checkpoint) ?? []).map { RowStatePiece($0, at: checkpoint) }
+        guard self.writer != nil, let (bytes, message, isFatal) = self.errors.all.freeze(skipping: self.errors.skipping)
+        else { return pieces }
+        let (name, content) = (ViewCheckpoint.errorsPrefix + (isFatal ? "!" : "?") + message, FrozenBytes(bytes: bytes))
+        return pieces + [
+            RowStatePiece(name: name, checkpoint: checkpoint, index: pieces.count, keyCount: 0, content: content)
+        ]
     }
 
     func settle(_ checkpoint: Int64, isStored: Bool) { self.writer?.settle(isStored: isStored) }
 
-    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) { try self.writer?.restore(chunk, piece: piece) }
+    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
+        guard piece.hasPrefix(ViewCheckpoint.errorsPrefix) else {
+            return try self.writer?.restore(chunk, piece: piece) ?? ()
+        }
+        if self.writer != nil { try self.errors.all.restore(chunk) }
+    }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
         let kept = pieces.map {

@@ -15,7 +15,9 @@ final class ViewSignals: ExternalSource {
     func next() -> ExternalRecords? {
         guard let count = self.count.take() else { return nil }
         self.edge.broadcast(ChangeBatch(ColumnBatch([Column(.int64, repeating: .int64(0), count: 1)], count: 1)))
-        return ExternalRecords(consumed: count)
+        var records = ExternalRecords(consumed: count)
+        records.rowCount = count
+        return records
     }
 
     var sample: StepFlow { StepFlow() }

@@ -44,6 +44,9 @@ struct Doubts {
             self.note("the job has dropped rows as late")
         }
         if run.checkpoint.origin == .savepoint { self.note("the job may have written more rows since the savepoint") }
+        if ViewCheckpoint(run.checkpoint.manifest).flatMap({ $0.rowError ?? $0.skippedRow }) != nil {
+            self.note("the view omits rows that have errors")
+        }
         if run.draft.view?.retain != nil { self.note("the option retain has removed old rows") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings

@@ -167,8 +167,8 @@ struct Verification {
         _ table: StreamInputTable,
         disordered: inout Set<String>
     ) throws(QueryError) -> any Table {
-        if table.streaming.isView { return try self.options.viewRows(named: table.summary, table.fields) }
         if self.draft.view != nil, let rows = try table.openCurrentRows() { return rows }
+        if table.streaming.isView { return try self.options.viewRows(named: table.summary, table.fields) }
         let prefix = source.name + ":"
         let ends = self.manifest.splits.filter { $0.name.hasPrefix(prefix) }.map {
             (name: String($0.name.dropFirst(prefix.count)), position: $0.position)

@@ -9,7 +9,6 @@ internal import JobsCore
 internal import Platform
 internal import QueryExecution
 internal import Storage
-internal import Synchronization
 
 /// The shell of ``ViewReconciler``, which gathers its inputs and performs its steps.
 ///
@@ -24,6 +23,7 @@ final class ViewDriver {
     private let clock = SystemMonotonicClock()
     private let releases = BackgroundSteps()
     private let copies = BackgroundSteps()
+    private let captures: CaptureWatch
 
     private var known: (version: UInt64, catalog: CatalogState)?
     private var hasGroup = false
@@ -71,7 +71,7 @@ final class ViewDriver {
         log: @escaping @Sendable (String) -> Void
     ) {
         (self.link, self.store, self.manager, self.connectors, self.log) = (link, store, manager, connectors, log)
-        self.manifests = ViewManifests(link)
+        (self.manifests, self.captures) = (ViewManifests(link), CaptureWatch(store: store, connectors: connectors))
     }
 
     /// Performs the steps that are due, and returns the milliseconds until the next round, or nil to wait for a change.
@@ -126,6 +126,11 @@ final class ViewDriver {
             let old = view.current.flatMap { $0.isStreaming && pending.isStreaming ? jobs[$0.id] : nil }
             reconciler.verdicts[pending.id] = self.verdict(on: job, pending.options, replacing: old, reconciler.present)
         }
+        for capture in views where capture.isCapture {
+            guard let job = capture.current.flatMap({ jobs[$0.id] }), let entry = ledger[job.id] else { continue }
+            let doubt = job.checkpoint.flatMap { try? self.manifests.read($0, reconciler.present) }?.doubt
+            reconciler.troubles[capture.key.name] = self.captures.examine(capture, entry, doubt: doubt, in: catalog)
+        }
         let now = SystemWallClock().millisecondsSince1970
         var steps = reconciler.steps(at: now)
         if !steps.isEmpty, !isChanged {
@@ -163,12 +168,17 @@ final class ViewDriver {
         )
         let reports = Dictionary(managers.intersection(present).map { ($0, self.link.health(ofJobsOn: $0)) }) { $1 }
         let now = SystemWallClock().millisecondsSince1970
-        return views.map { view in
+        let samples = views.map { view in
             var sample = self.manifests.sample(of: view, in: self.known?.catalog, jobs, present)
             let health = sample.job.flatMap { ledger[$0] }.map { job in
                 job.health(reported: job.manager.flatMap { reports[$0]?[job.id] }, now: now)
             }
             sample.add(health ?? .unreported, freshness: view.freshness, now: now)
+            return sample
+        }
+        return zip(views, samples).filter { !$0.0.isCapture }.map { view, sample in
+            var sample = sample
+            for capture in samples where capture.name == view.current?.capture?.name { sample.follow(capture: capture) }
             return sample
         }
     }
@@ -188,6 +198,7 @@ final class ViewDriver {
             }
             return repeated.map { .failed($0.reason) }
         }
+        if let error = new.rowError { return .failed(error) }
         let ready = ViewReconciler.Verdict.ready(new.manifest.viewInput)
         guard let last = old?.checkpoint else { return ready }
         if !options.allowsPartial {
@@ -283,37 +294,6 @@ final class ViewDriver {
                 if attempt < Self.releaseAttemptLimit { throw error }
             }
             try link.perform(.view(job.id, .release))
-        }
-    }
-}
-
-/// The steps that wait for other systems, which run on threads of their own and back off after failures.
-private final class BackgroundSteps: Sendable {
-    /// The number of attempts of each job's step, and the time of the next one, which is nil while one is running.
-    private let attempts = Mutex<[UInt64: (count: Int, nextAt: Duration?)]>([:])
-    private static let threadLimit = 4
-    private static let pauseLimit = Duration.seconds(30)
-
-    /// Runs `body` with the number of the attempt, unless it must wait for a later round.
-    func start(_ job: UInt64, _ body: @escaping @Sendable (_ attempt: Int) throws -> Void) {
-        let now = SystemMonotonicClock().now
-        let attempt = self.attempts.withLock { attempts -> Int? in
-            // A step that is long overdue is no longer wanted.
-            attempts = attempts.filter { $0.value.nextAt.map { now - $0 < Self.pauseLimit * 10 } ?? true }
-            let last = attempts[job] ?? (0, now)
-            guard let due = last.nextAt, due <= now,
-                attempts.values.count(where: { $0.nextAt == nil }) < Self.threadLimit
-            else { return nil }
-            attempts[job] = (last.count + 1, nil)
-            return last.count + 1
-        }
-        guard let attempt else { return }
-        let finish: @Sendable (Bool) -> Void = { isDone in
-            let next = SystemMonotonicClock().now + min(.milliseconds(100 << min(attempt, 10)), Self.pauseLimit)
-            self.attempts.withLock { $0[job] = isDone ? nil : (attempt, next) }
-        }
-        do { try DetachedThread.start(name: "weir-views") { finish((try? body(attempt)) != nil) } } catch {
-            finish(false)
         }
     }
 }

@@ -1,6 +1,7 @@
 package import CatalogCore
 package import CoreTypes
 package import JobsCore
+internal import QueryExecution
 
 /// A pure function that derives, from the stored views and their jobs, the steps that make them agree.
 ///
@@ -32,6 +33,8 @@ package struct ViewReconciler {
         case fail(String, code: String, message: String)
         case discard(String)
         case refresh(String, attemptedAt: Int64)
+        /// Creates, revises, replaces or drops a capture, according to the needs of its readers at that moment.
+        case capture(CapturePlanner.Trouble?)
     }
 
     /// The catalog, which must have been read after ``jobs``, or a new job would appear to belong to no view.
@@ -41,6 +44,9 @@ package struct ViewReconciler {
     /// Returns the program of a job.
     private let programs: (UInt64) -> JobSubmission?
     package var verdicts: [String: Verdict] = [:]
+
+    /// The trouble of each capture that has any, by its name.
+    package var troubles: [String: CapturePlanner.Trouble] = [:]
 
     /// The number of slots that views may occupy, or nil while it is unknown.
     package var slotCount: Int?
@@ -71,7 +77,8 @@ package struct ViewReconciler {
             $0 * SlotQueue.viewsPerSlot - views.count { $0.liveGenerations.contains(where: isRunning) }
         }
         for view in views {
-            for generation in view.liveGenerations where jobs[generation.id] == nil && self.canStart(generation) {
+            for generation in view.liveGenerations
+            where jobs[generation.id] == nil && self.canStart(generation, of: view) {
                 // A replacement, a refresh or a restored view is always admitted.
                 if view.current == nil {
                     guard let count = free else { continue }
@@ -99,6 +106,11 @@ package struct ViewReconciler {
             }
             if let change = self.change(ofPending: view.pending, at: now) { steps.append(.change(view.key, change)) }
         }
+        for name in self.catalog.captureNames {
+            var future = self.catalog
+            guard future.maintainCapture(name, self.troubles[name], newID: "", at: now) else { continue }
+            steps.append(.change(.relation(name), .capture(self.troubles[name])))
+        }
         return steps + self.refreshes(of: views, jobs, at: now)
     }
 
@@ -123,8 +135,9 @@ package struct ViewReconciler {
     }
 
     /// Returns whether a generation's inputs are ready, and its secrets exist, which is not so after a restore.
-    private func canStart(_ generation: Generation) -> Bool {
+    private func canStart(_ generation: Generation, of view: StoredObject) -> Bool {
         generation.awaited.isEmpty && self.catalog.missingSecrets(of: generation).isEmpty
+            && (view.isCapture || generation.id == view.current?.id || !self.catalog.waitsForCapture(generation))
     }
 
     private func change(ofPending pending: Generation?, at now: Int64) -> Change? {
@@ -132,6 +145,7 @@ package struct ViewReconciler {
         if let failedAt = pending.failedAt {
             return abs(now - failedAt) >= Self.failureMilliseconds ? .discard(pending.id) : nil
         }
+        if let exclusion = pending.exclusion { return .fail(pending.id, code: "not-ready", message: exclusion) }
         let isAbandoned = { (id: String) in !self.catalog.materializedViews.contains { $0.pending?.id == id } }
         if pending.awaited.contains(where: isAbandoned) {
             return .fail(pending.id, code: "not-ready", message: "the replacement of a view that it reads has failed")
@@ -168,10 +182,27 @@ private enum Note {
 }
 
 extension CatalogState {
+    @discardableResult
+    fileprivate mutating func maintainCapture(
+        _ name: String,
+        _ trouble: CapturePlanner.Trouble?,
+        newID: String,
+        at now: Int64
+    ) -> Bool {
+        CapturePlanner(name, in: self) { $0.script(freshness: $1) }.apply(
+            to: &self,
+            trouble: trouble,
+            newID: newID,
+            at: now
+        )
+    }
+
     /// Applies a change, in which a new generation would have the ID `newID`.
     package mutating func apply(_ change: ViewReconciler.Change, to key: ObjectKey, newID: String, at now: Int64) {
+        if case .capture(let trouble) = change { self.maintainCapture(key.name, trouble, newID: newID, at: now) }
         guard let view = self[key] else { return }
         switch change {
+        case .capture: break
         case .promote(let id, let input):
             guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
             let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
@@ -184,6 +215,9 @@ extension CatalogState {
             _ = self.annotate(id, of: key, Note.attemptedAt, "\(now)")
         case .fail(let id, let code, let message):
             guard let pending = view.pending, pending.id == id, pending.failedAt == nil else { return }
+            for (reader, generation) in self.readers(ofCapture: key.name) where self.waitsForCapture(generation) {
+                self.apply(.fail(generation.id, code: code, message: message), to: reader.key, newID: newID, at: now)
+            }
             guard let current = view.current else {
                 for (name, value) in [(Note.failedAt, "\(now)"), (Note.code, code), (Note.message, message)] {
                     _ = self.annotate(id, of: key, name, value)

@@ -5,7 +5,6 @@ internal import JobsCore
 internal import Platform
 internal import QueryExecution
 internal import Synchronization
-internal import ViewSnapshots
 
 /// The feed of one materialized view in a worker, which lasts as long as that process.
 final class FollowedFeed: ViewFeed {
@@ -49,19 +48,16 @@ final class FollowedFeed: ViewFeed {
         guard let followed = known, followed.firstRound <= round else { return }
         let wake = self.shared.withLock { shared in
             shared.state.isDropped = followed.object == nil
-            guard let served = followed.served, let rows = served.snapshots.first else { return shared.wake }
-            let old = shared.state.version
+            guard let served = followed.served else { return shared.wake }
+            shared.state.rowError = served.rowError.map {
+                "the materialized view '\(self.view.name)' has failed: \($0)"
+            }
+            guard served.rowError == nil else { return shared.wake }
             // An idle view takes checkpoints too.
-            if old?.rows.runs.elementsEqual(rows.runs, by: ===) != true || old?.watermark != served.watermark
-                || old?.fields != served.fields || old?.traits != served.traits
+            if shared.state.number == 0
+                || !served.versions.elementsEqual(shared.state.versions, by: { $0.isSame(as: $1) })
             {
-                shared.state.version = ViewVersion(
-                    rows,
-                    served.fields,
-                    traits: served.traits,
-                    watermark: served.watermark
-                )
-                shared.state.number += 1
+                (shared.state.versions, shared.state.number) = (served.versions, shared.state.number + 1)
             }
             if !followed.isBehind, followed.problem == nil, followed.job?.id == served.job {
                 shared.state.confirmedAt = contactAt
@@ -79,9 +75,8 @@ final class FollowedFeed: ViewFeed {
             }
             current.current?.options.allowsStale = true
             guard let reading = try self.readers.reading(of: current, waitsForBuild: true) else { return }
-            warning =
-                reading.warning
-                ?? self.readers.warnings(of: current).lazy.compactMap { $0.notice(about: current) }.first
+            let notice = self.readers.warnings(of: current).lazy.compactMap { $0.notice(about: current) }.first
+            warning = current.isCapture ? notice : reading.warning ?? notice
         } catch {
             warning = error.message
         }

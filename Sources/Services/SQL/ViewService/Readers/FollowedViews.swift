@@ -40,6 +40,9 @@ struct FollowedView {
     /// Whether a stream of this process reads the view.
     var isStreamed = false
 
+    /// The tables of a capture that the stream reads.
+    var tables: [String] = []
+
     /// The first round that started after the view's first use.
     let firstRound: UInt64
     var object: StoredObject?
@@ -121,7 +124,8 @@ struct FollowedViews {
         self.views[oid] = view
         let isPlain =
             view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
-            && view.served?.loss == nil && view.served?.doubt == nil && view.health.warnings.isEmpty
+            && view.served?.loss == nil && view.served?.doubt == nil && view.served?.rowError == nil
+            && view.health.warnings.isEmpty
         let end = min(self.contactAt + Self.silenceLimit, view.health.checkAt)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))

@@ -1,5 +1,5 @@
-internal import CatalogCore
 internal import Columns
+internal import QueryExecution
 internal import QueryPlan
 internal import Synchronization
 internal import ViewSnapshots
@@ -33,8 +33,12 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
 
     /// A change to the input that the job could not follow, if there is any.
     let doubt: String?
-    let traits: RowTraits
-    let watermark: Int64
+
+    /// The error of a row that the snapshot omits, if there is any.
+    let rowError: String?
+
+    /// The rows as a stream reads them, with one entry for each wanted table of a capture.
+    let versions: [ViewVersion]
     let loadedAt: Duration
     let summary: String
     let fields: [Field]
@@ -48,12 +52,12 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
         generation: String,
         job: UInt64,
         loss: String?,
-        doubt: String?,
-        traits: RowTraits,
-        watermark: Int64,
+        of checkpoint: ViewCheckpoint,
+        versions: [ViewVersion],
         loadedAt: Duration
     ) {
-        (self.job, self.loss, self.doubt, self.traits, self.watermark) = (job, loss, doubt, traits, watermark)
+        (self.job, self.loss, self.versions) = (job, loss, versions)
+        (self.doubt, self.rowError) = (checkpoint.doubt, checkpoint.rowError)
         (self.generation, self.loadedAt, self.current) = (generation, loadedAt, table.current)
         (self.summary, self.fields) = (table.summary, table.fields)
         (self.statistics, self.keyColumns) = (table.statistics, table.keyColumns)

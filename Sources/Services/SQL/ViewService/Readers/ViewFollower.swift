@@ -240,23 +240,13 @@ final class ViewFollower: Sendable {
             case let checkpoint = try self.manifests.read(committed, present), checkpoint.isReady
         else { return nil }
         if generation.isStreaming, !self.hasOvertaken(checkpoint, view, oid) { throw .catchingUp }
-        let fields = generation.definition.fields
-        let snapshot = try self.manifests.withHolder(of: committed, present) { disk in
-            try view.blobs.load(checkpoint, fields, after: view.served?.snapshots.first, in: self.space) {
-                file,
-                range in
-                do { return try JobsLink.readBlob(file, of: committed, range, on: disk) } catch {
-                    guard (error as? EnvironmentError)?.reason == .notFound,
-                        let blob = checkpoint.manifest.blobs.first(where: { $0.file == file })
-                    else { throw error }
-                    // The store knows whether the blob has been set aside as damaged.
-                    let store = DiskCheckpointStore(disk: disk, directory: JobsLink.directory(of: committed))
-                    _ = try store.reader(of: blob, in: checkpoint.manifest)
-                    throw error
-                }
+        let versions = try self.versions(of: view, generation, checkpoint, committed, present)
+        let rows =
+            if let own = versions.first, !object.isCapture { own.rows } else {
+                try ViewSnapshot(ViewLayout([], key: []), runs: [])
             }
-        }
-        let table = ViewTable(object.name, fields, snapshot) { [gate = view.gate, id = generation.id] in
+        let table = ViewTable(object.name, generation.definition.fields, rows) {
+            [gate = view.gate, id = generation.id] in
             gate.current(of: id)
         }
         var loss = view.served?.loss
@@ -269,11 +259,70 @@ final class ViewFollower: Sendable {
             generation: generation.id,
             job: committed.job,
             loss: loss,
-            doubt: checkpoint.doubt,
-            traits: generation.definition.traits ?? RowTraits(),
-            watermark: checkpoint.watermark,
+            of: checkpoint,
+            // A snapshot that is revoked must not keep its rows.
+            versions: self.servesClients ? [] : versions,
             loadedAt: self.clock.now
         )
+    }
+
+    private func versions(
+        of view: FollowedView,
+        _ generation: Generation,
+        _ checkpoint: ViewCheckpoint,
+        _ committed: StreamCheckpoint,
+        _ present: [ReplicaID]
+    ) throws(QueryError) -> [ViewVersion] {
+        func load(
+            _ checkpoint: ViewCheckpoint,
+            _ fields: [Field],
+            after previous: ViewSnapshot?
+        ) throws(QueryError) -> ViewVersion {
+            let rows = try self.manifests.withHolder(of: committed, present) { disk in
+                try view.blobs.load(checkpoint, fields, after: previous, in: self.space) { file, range in
+                    try Self.read(file, range, of: checkpoint, committed, on: disk)
+                }
+            }
+            return ViewVersion(
+                rows,
+                fields,
+                traits: generation.definition.traits ?? RowTraits(),
+                watermark: checkpoint.watermark
+            )
+        }
+        guard view.object?.isCapture == true else {
+            return [try load(checkpoint, generation.definition.fields, after: view.served?.snapshots.first)]
+        }
+        let parts = (generation.capture?.parts ?? []).enumerated().filter { view.tables.contains($1.table) }
+        return try parts.map { index, part throws(QueryError) in
+            guard let own = ViewCheckpoint(checkpoint.manifest, part: index) else {
+                throw .damagedView("a table is missing")
+            }
+            let previous = view.served?.versions.first {
+                $0.part?.serves(part) == true && $0.fields == part.storedFields
+            }
+            var version = try load(own, part.storedFields, after: previous?.rows)
+            version.part = part
+            return version
+        }
+    }
+
+    private static func read(
+        _ file: String,
+        _ range: Range<Int>,
+        of checkpoint: ViewCheckpoint,
+        _ committed: StreamCheckpoint,
+        on disk: any Disk
+    ) throws -> [UInt8] {
+        do { return try JobsLink.readBlob(file, of: committed, range, on: disk) } catch {
+            guard (error as? EnvironmentError)?.reason == .notFound,
+                let blob = checkpoint.manifest.blobs.first(where: { $0.file == file })
+            else { throw error }
+            // The store knows whether the blob has been set aside as damaged.
+            let store = DiskCheckpointStore(disk: disk, directory: JobsLink.directory(of: committed))
+            _ = try store.reader(of: blob, in: checkpoint.manifest)
+            throw error
+        }
     }
 }
 

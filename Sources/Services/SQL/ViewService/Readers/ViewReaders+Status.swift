@@ -25,7 +25,7 @@ extension ViewReaders {
             (known, catalog) = (try self.cluster { try $0.generations() }, try self.store.latest())
             self.follower.manifests.keepOnly(known.jobs.values)
         }
-        let views = catalog.materializedViews
+        let views = catalog.materializedViews.filter { !$0.isCapture }
         let rows = try views.map { view throws(QueryError) in try self.row(of: view, catalog, known) }
         let columns = Self.fields.indices.map { index in Column(Self.fields[index].type.storage, rows.map { $0[index] })
         }
@@ -64,7 +64,9 @@ extension ViewReaders {
         let deadline = now + Self.healthCheck.timeout
         var sample = self.follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, generations.jobs, [])
         let link = self.follower.link.waiting { clock.now < deadline }
-        do { _ = try self.addHealth(to: &sample, of: view, generations.present, link) } catch { return known.warnings }
+        do { _ = try self.addHealth(to: &sample, of: view, in: catalog, generations, link) } catch {
+            return known.warnings
+        }
         guard clock.now < deadline else { return known.warnings }
         let found = sample.health.warnings.filter { $0.consequence != nil }
         self.follower.state.withLock { record(found, for: Self.healthCheck.interval, in: &$0) }
@@ -73,31 +75,37 @@ extension ViewReaders {
 
     /// Shows the warnings of a view that has just been built or refreshed, and makes the next read check them again.
     func reportHealth(of view: StoredObject, _ warn: (String) -> Void) {
-        let (object, known) = self.follower.state.withLock { state in
+        let (catalog, known) = self.follower.state.withLock { state in
             state.views[view.oid]?.health.checkAt = .zero
             if let followed = state.views[view.oid] { state.store(followed, view.oid) }
-            return (state.catalog?[view.key], state.generations)
+            return (state.catalog, state.generations)
         }
-        guard let object, object.freshness != nil else { return }
+        guard let object = catalog?[view.key], object.freshness != nil else { return }
         var sample = self.follower.manifests.sample(of: object, known.jobs, known.present)
-        _ = try? self.addHealth(to: &sample, of: object, known.present, self.follower.link)
+        _ = try? self.addHealth(to: &sample, of: object, in: catalog, known, self.follower.link)
         for warning in sample.health.warnings { warning.notice(about: view).map(warn) }
     }
 
-    /// Adds the health of a view's job to a sample, and returns the job's lag and why it has not started.
+    /// Adds the health of a view's job and of its capture to a sample, and returns the job's lag and why it has not started.
     private func addHealth(
         to sample: inout ViewSample,
         of view: StoredObject,
-        _ present: [ReplicaID],
+        in catalog: CatalogState?,
+        _ known: JobsLink.Generations,
         _ link: JobsLink
     ) throws -> (lag: Int64?, wait: String?) {
-        let job = try sample.job.flatMap { try link.job($0) }
+        let (job, present) = (try sample.job.flatMap { try link.job($0) }, known.present)
         let isWaiting: Bool = job?.state != .running
         let report = job.flatMap {
             isWaiting || $0.manager.map(present.contains) == true ? link.progress(of: $0, waitingOn: present) : nil
         }
         let now = SystemWallClock().millisecondsSince1970
         sample.add(job?.health(report, now: now) ?? .unreported, freshness: view.freshness, now: now)
+        if let capture = catalog?.capture(of: view.current) {
+            var input = self.follower.manifests.sample(of: capture, in: catalog, known.jobs, [])
+            _ = try self.addHealth(to: &input, of: capture, in: nil, known, link)
+            sample.follow(capture: input)
+        }
         let lag: Int64? = report?.streams.first.flatMap { StreamStatus(parsing: $0) }?.lagRecords
         return (lag, isWaiting ? report?.startup?.reason : nil)
     }
@@ -115,7 +123,7 @@ extension ViewReaders {
     ) throws(QueryError) -> [Scalar] {
         var sample = self.follower.manifests.sample(of: view, in: catalog, known.jobs, known.present)
         let generation = view.current ?? view.pending
-        let (lag, wait) = try self.cluster { try self.addHealth(to: &sample, of: view, known.present, $0) }
+        let (lag, wait) = try self.cluster { try self.addHealth(to: &sample, of: view, in: catalog, known, $0) }
         let errors = sample.health.warnings.filter { $0.consequence != nil }.map(\.text)
         var warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
         if let wait { warnings.append("\(HealthWarning.Kind.starting.rawValue): its job \(wait)") }
@@ -141,6 +149,8 @@ extension ViewReaders {
 extension HealthWarning {
     /// Returns the warning as a client of the view receives it, or nil if it does not concern the view's rows.
     func notice(about view: StoredObject) -> String? {
-        self.consequence.map { "the materialized view '\(view.name)' may be \($0.rawValue): \(self.text)" }
+        self.consequence.map {
+            "the \(view.isCapture ? "capture" : "materialized view") '\(view.name)' may be \($0.rawValue): \(self.text)"
+        }
     }
 }

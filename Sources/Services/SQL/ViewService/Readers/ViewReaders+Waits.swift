@@ -56,10 +56,17 @@ extension ViewReaders {
         warn: (String) -> Void
     ) throws(QueryError) {
         var first: [String?]?
+        var isHurried = false
         var started: (view: StoredObject, generation: String)?
         var request: (job: UInt64, token: UInt64, round: UInt64)?
         try self.watch(view, cancellation, warn) { object throws(QueryError) in
             guard let current = object.current else { return object.pending }
+            if object.isCapture, self.needsSnapshot(object) {
+                return try self.awaitSnapshot(of: object, since: view, &isHurried)
+            }
+            if let exclusion = current.exclusion {
+                throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(exclusion)")
+            }
             if current.isStreaming { return try self.catchUp(current, of: view, &request) ? nil : current }
             // A build in progress may have read its input too early, but any later one will do.
             let earlier = first ?? [current.id, object.pending?.id]
@@ -89,7 +96,12 @@ extension ViewReaders {
     package func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)? {
         let known = try self.cluster { try $0.generations() }
         let sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
-        if sample.state == .failed || self.needsSnapshot(sample.job) { return ("it has failed", true) }
+        if sample.state == .failed && !sample.hasRowError || self.needsSnapshot(sample.job) {
+            return ("it has failed", true)
+        }
+        if let capture = try self.store.latest().capture(of: view.current), let repair = try self.repair(of: capture) {
+            return repair
+        }
         if let doubt = sample.doubt { return ("it may be wrong: \(doubt)", true) }
         return sample.hasLostRecords ? ("it has dropped records or lost input", false) : nil
     }
@@ -130,17 +142,41 @@ extension ViewReaders {
         }
         guard round >= asked.round else { return false }
         if job.state == .failed, let cause = try? self.follower.link.job(job.id)?.failure {
-            throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(cause)")
+            let subject = view.isCapture ? "the capture of the database" : "the materialized view '\(view.name)'"
+            throw QueryError("not-ready", "cannot refresh \(subject): \(cause)")
         }
         let checkpoint = job.checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }
-        return job.state == .finished || checkpoint.map { $0.isReady && $0.token >= asked.token } ?? false
+        guard let checkpoint, checkpoint.isReady, checkpoint.token >= asked.token else { return job.state == .finished }
+        if let error = checkpoint.rowError { throw .failedRow(of: view, error) }
+        return true
+    }
+
+    /// Returns whether the current generation of a capture is about to be replaced, because it cannot continue.
+    private func needsSnapshot(_ capture: StoredObject) -> Bool {
+        let known = self.follower.state.withLock { $0.generations }
+        let sample = self.follower.manifests.sample(of: capture, known.jobs, known.present)
+        return capture.current?.snapshotCause != nil || sample.doubt != nil || self.needsSnapshot(sample.job)
+    }
+
+    /// Ends the pause before a capture's next snapshot once, and returns the generation to wait for.
+    private func awaitSnapshot(
+        of capture: StoredObject,
+        since start: StoredObject,
+        _ isHurried: inout Bool
+    ) throws(QueryError) -> Generation? {
+        if let failure = capture.failure, failure.generation != start.failure?.generation {
+            throw QueryError("not-ready", "cannot take a new snapshot of the database: \(failure.message)")
+        }
+        if let current = capture.current, capture.pending == nil, !exchange(&isHurried, with: true) {
+            try self.store.update { $0.annotate(current.id, of: capture.key, Generation.snapshotsNote, nil) }
+        }
+        return capture.pending ?? capture.current
     }
 
     /// Returns whether a job's last restart had a recent cause for which its source advises a new snapshot.
     private func needsSnapshot(_ id: UInt64?) -> Bool {
         guard let id, let job = try? self.follower.link.job(id) else { return false }
-        let failures = job.restarts.trouble(at: SystemWallClock().millisecondsSince1970)
-        return failures.last?.reason.contains(SnapshotAdvice.ending) == true
+        return job.programFailure?.contains(SnapshotAdvice.ending) == true
     }
 
     /// Waits while `awaited` returns a generation, whose progress it reports.
@@ -185,6 +221,9 @@ extension ViewReaders {
             return "the secret '\(secret)' does not exist; create it with CREATE SECRET"
         }
         guard generation.awaited.isEmpty else { return "a view that it reads is being rebuilt" }
+        if known == nil, let pending = catalog?.capture(of: generation)?.pending {
+            return "the capture of the database is taking a snapshot: " + self.progress(of: pending)
+        }
         guard let id = known?.id, let job = try? self.follower.link.job(id) else {
             return "its job has not started yet"
         }

@@ -1,6 +1,7 @@
 package import CatalogCore
 internal import ClusterService
 package import Columns
+internal import ConnectorKit
 internal import Environment
 package import JobManagement
 internal import JobsCore
@@ -96,11 +97,16 @@ package final class ViewReaders: ViewProvider {
     }
 
     /// Follows a view for a stream of this process, until the process ends.
-    package func feed(of view: StoredObject) throws(QueryError) -> any ViewFeed {
+    package func feed(of pinned: StoredObject) throws(QueryError) -> any ViewFeed {
+        // A script has only the name of a capture, and the tables that it reads as its columns.
+        guard let view = pinned.isCapture ? try self.store.latest()[pinned.key] : pinned else {
+            throw QueryError("not-ready", "the capture of the database has not started yet", cause: .transient)
+        }
         self.follower.state.withLock { state in
             if state.views.isEmpty { state.followsSince = self.follower.clock.now }
             var followed = state.views[view.oid] ?? FollowedView(key: view.key, firstRound: state.startedRound + 1)
             (followed.userCount, followed.isStreamed) = (followed.userCount + 1, true)
+            followed.tables = pinned.isCapture ? pinned.definition.fields.map(\.name) : []
             state.views[view.oid] = followed
         }
         _ = self.follower.requestRound()
@@ -127,7 +133,7 @@ package final class ViewReaders: ViewProvider {
             followed.userCount += 1
             followed.gate.state.withLock { $0.usedAt = now }
             state.views[view.oid] = followed
-            return followed.served != nil && followed.job?.state != .failed
+            return followed.served != nil && followed.job?.state != .failed && followed.served?.rowError == nil
                 || isCutOff && state.contactAt + FollowedViews.silenceLimit <= now
         }
         // A refusal must not rest on outdated knowledge.
@@ -169,7 +175,11 @@ package final class ViewReaders: ViewProvider {
         if let doubt = followed.served?.doubt {
             warning = "\(subject) may be wrong until CREATE OR REPLACE rebuilds it: \(doubt)"
         }
-        if let job = followed.job, job.state == .failed, let cause = try self.cluster({ try $0.job(job.id) })?.failure {
+        if let error = followed.served?.rowError {
+            guard view.current?.options.allowsStale == true else { throw .failedRow(of: view, error) }
+            warning = "\(subject) has failed, and omits a row: \(error)"
+        }
+        if let cause = try self.failure(of: object, followed.job) {
             guard view.current?.options.allowsStale == true, followed.problem?.error != .building else {
                 let help =
                     "REFRESH MATERIALIZED VIEW resumes it, CREATE OR REPLACE rebuilds it, and "
@@ -190,6 +200,22 @@ package final class ViewReaders: ViewProvider {
         return followed.served.map { ($0, warning) }
     }
 
+    /// Returns the error of a view's job, or that of its capture unless a new snapshot will end it.
+    private func failure(of view: StoredObject, _ job: GenerationJob?) throws(QueryError) -> String? {
+        func failure(of job: GenerationJob?) throws(QueryError) -> String? {
+            guard let job, job.state == .failed else { return nil }
+            return try self.cluster { try $0.job(job.id) }?.failure
+        }
+        if let own = try failure(of: job) { return own }
+        let input = self.follower.state.withLock { state in
+            state.catalog?.capture(of: view.current)?.current.flatMap {
+                $0.snapshotCause == nil ? state.generations.jobs[$0.id] : nil
+            }
+        }
+        let shared = try failure(of: input)
+        return view.current?.exclusion ?? (shared?.contains(SnapshotAdvice.ending) == true ? nil : shared)
+    }
+
     /// Waits until reads of a view reflect everything that was committed before the call, or fail.
     func awaitLoad(of view: StoredObject, _ cancellation: QueryCancellation) throws(QueryError) {
         try self.follower.synchronize(cancellation)
@@ -199,5 +225,16 @@ package final class ViewReaders: ViewProvider {
             let isRefused = followed.problem.map { $0.from <= self.follower.clock.now } ?? false
             return followed.loadedRound >= round || isRefused ? () : nil
         }
+    }
+}
+
+extension QueryError {
+    static func failedRow(of view: StoredObject, _ error: String) -> QueryError {
+        QueryError(
+            "not-ready",
+            "the materialized view '\(view.name)' has failed: \(error)",
+            help:
+                "the view recovers when the row is corrected or removed; SET allow_stale = true reads it without that row"
+        )
     }
 }

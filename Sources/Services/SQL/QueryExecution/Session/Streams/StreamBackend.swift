@@ -26,6 +26,8 @@ package protocol PlannedStream {
     var timedSources: [Int] { get }
     /// What the rows of a materialized view guarantee to the streams that read them.
     var viewTraits: RowTraits { get }
+    /// The columns that a view reads from a capture.
+    var capturedParts: [CapturedRows] { get }
     /// Whether rows enter or leave as time passes, and whether any other expression reads the current time.
     var followsClock: Bool { get }
     var readsClock: Bool { get }

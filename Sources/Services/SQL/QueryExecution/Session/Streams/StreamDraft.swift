@@ -33,6 +33,9 @@ package struct StreamDraft {
 
     /// The materialized view that stores the rows of the only output, if any.
     package let view: ViewJob?
+
+    /// Whether a query depends on the current time in a way that its plan does not show.
+    package let hidesClock: Bool
     package let identifiers: PlanIdentifiers
     /// The streaming form of each batch table of files, which a backfill reads.
     package private(set) var backfills: [ObjectIdentifier: StreamInputTable] = [:]
@@ -70,6 +73,7 @@ package struct StreamDraft {
         }
         self.name = text.streamName
         self.view = draft.targets.isEmpty ? text.view : nil
+        self.hidesClock = draft.members.contains(where: \.record.hidesClock)
         self.identifiers = draft.identifiers
         self.formats = formats
         self.connectors = formats.connectors

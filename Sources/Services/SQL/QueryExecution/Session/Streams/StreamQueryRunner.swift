@@ -46,7 +46,7 @@ struct StreamQueryRunner: StatementComponent {
         try self.request.refuseStream(draft)
         var draft = draft
         let shown = draft.members.indices.filter { draft.members[$0].target == nil }
-        guard shown.count <= 1 else {
+        guard shown.count <= 1 || self.text.view != nil else {
             let help = "write the other results to tables with INSERT"
             throw QueryError("unsupported", "a stream can print the result of only one query", help: help)
         }

@@ -17,6 +17,7 @@ extension QuerySession {
         parameters: [String: String],
         connectors: any ConnectorResolver
     ) throws {
+        guard ViewJob(script: script)?.rules.contains(.readsCapture) != true else { return }
         let catalog = PinnedObjects(in: script).catalog
         let formats = StreamFormats(formats: FormatCatalog(connectors: connectors), connectors: connectors)
         // A secret that is gone matters only to a source that needs to connect.

@@ -13,13 +13,35 @@ package struct ViewCheckpoint: Sendable {
     private var pieces: [(id: String, blob: CheckpointManifest.Blob, index: Int)] = []
     private var runs = StoredRuns()
 
-    /// Returns nil unless the manifest belongs to a view.
-    package init?(_ manifest: CheckpointManifest) {
-        guard let first = manifest.pieces.first(where: { ViewSummary(name: $0.name) != nil }),
+    /// The error of a row that the view omits, and that has not been corrected yet.
+    package private(set) var rowError: String?
+
+    /// The error of such a row whose table has the option `on_error`.
+    package private(set) var skippedRow: String?
+
+    /// The start of the name of the piece with such errors, which continues with `!` or `?` and one of their messages.
+    package static let errorsPrefix = "errors:"
+
+    /// Returns nil unless the manifest belongs to a view; `part` selects one table of a capture.
+    package init?(_ manifest: CheckpointManifest, part: Int? = nil) {
+        let stage = part.map { $0 == 0 ? "result/sink" : "result.\($0 + 1)/sink" }
+        guard
+            let first = manifest.pieces.first(where: {
+                stage ?? $0.owner.operatorID == $0.owner.operatorID && ViewSummary(name: $0.name) != nil
+            }),
             let summary = ViewSummary(name: first.name)
         else { return nil }
         (self.manifest, self.summary, self.input) = (manifest, summary, manifest.viewInput)
         for piece in manifest.pieces where piece.owner == first.owner && piece != first {
+            guard !piece.name.hasPrefix(Self.errorsPrefix) else {
+                let message = String(decoding: piece.name.utf8.dropFirst(Self.errorsPrefix.count + 1), as: UTF8.self)
+                if piece.name.utf8.starts(with: (Self.errorsPrefix + "?").utf8) {
+                    self.skippedRow = message
+                } else {
+                    self.rowError = message
+                }
+                continue
+            }
             guard self.pieces.count < StoredRuns.pieceLimit,
                 let blob = manifest.blobs.first(where: { $0.owner == piece.owner && $0.checkpoint == piece.checkpoint })
             else { return nil }

@@ -16,15 +16,25 @@ package struct ViewVersion: Sendable {
     /// The watermark of the rows in milliseconds.
     package let watermark: Int64
 
+    /// The table that the rows belong to, if they are those of a capture.
+    package var part: CapturedRows?
+
     package init(_ rows: ViewSnapshot, _ fields: [Field], traits: RowTraits, watermark: Int64) {
         (self.rows, self.fields, self.traits, self.watermark) = (rows, fields, traits, watermark)
+    }
+
+    package func isSame(as other: ViewVersion) -> Bool {
+        self.rows.runs.elementsEqual(other.rows.runs, by: ===)
+            && (self.fields, self.traits, self.watermark) == (other.fields, other.traits, other.watermark)
     }
 }
 
 /// What a stream knows about a materialized view that it reads.
 package struct ViewFeedState: Sendable {
-    /// The newest checkpoint that has been loaded, and a number that rises whenever it changes.
-    package var version: ViewVersion?
+    /// The newest checkpoint that has been loaded, with one entry for each table of a capture.
+    package var versions: [ViewVersion] = []
+
+    /// A number that rises whenever the checkpoint changes, and that is 0 until one has been loaded.
     package var number: Int64 = 0
 
     /// The time of the monotonic clock at which no newer checkpoint had been committed.
@@ -33,6 +43,9 @@ package struct ViewFeedState: Sendable {
     /// The reason why the view may be stale or wrong.
     package var warning: String?
     package var isDropped = false
+
+    /// The error of a row, because of which the newest checkpoint is not passed on.
+    package var rowError: String?
 
     package init() {}
 }
@@ -51,6 +64,13 @@ package protocol ViewFeed: Sendable {
 }
 
 extension StreamInputTable {
+    /// Creates the table by which a view reads a table of a database from a capture.
+    convenience init(capturing base: StreamInputTable, feed: (any ViewFeed)?) {
+        let (name, key) = (base.streaming.name, base.streaming.primaryKey.map { base.fields[$0].name })
+        let part = CapturedRows(table: name, source: base.sourceSettings.texts.first ?? "", key: key, fields: [])
+        self.init(capturing: base, source: ViewSource(name, RowTraits(), feed, part: part))
+    }
+
     /// Creates the table by which a stream reads a materialized view; the feed is nil if the stream is only planned.
     convenience init(view: StoredObject, feed: (any ViewFeed)?, _ formats: StreamFormats) {
         let (fields, traits) = (view.definition.fields, view.definition.traits ?? RowTraits())

@@ -15,6 +15,12 @@ package struct ViewJob: Hashable, Sendable {
         /// Comparisons with the current time are updated as it passes.
         package static let followsClock = Rules(rawValue: 4)
 
+        /// The tables of a database are read from the capture that the script names.
+        package static let readsCapture = Rules(rawValue: 8)
+
+        /// The script is that of a capture, which stores the rows of each of its queries.
+        package static let isCapture = Rules(rawValue: 16)
+
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 

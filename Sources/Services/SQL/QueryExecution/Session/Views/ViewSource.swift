@@ -5,7 +5,7 @@ internal import Environment
 internal import Platform
 private import Synchronization
 
-/// The source of a materialized view, which has one empty message for each checkpoint that it has loaded.
+/// The source of a materialized view, which has one constant record for each checkpoint that it has loaded.
 ///
 /// The next stage computes the changes, because it has the rows of the previous checkpoint as its state.
 ///
@@ -16,13 +16,16 @@ package final class ViewSource: StreamSource, CapableSource {
     /// The properties of the rows for which the stream was planned.
     package let traits: RowTraits
     package let feed: (any ViewFeed)?
+
+    /// The table without its columns, if the feed is that of a capture.
+    package let part: CapturedRows?
     private let obstacle = Mutex<String?>(nil)
 
     private static let splitName = "checkpoints"
     private static let pollMilliseconds: Int64 = 20
 
-    init(_ name: String, _ traits: RowTraits, _ feed: (any ViewFeed)?) {
-        (self.summary, self.traits, self.feed) = (name, traits, feed)
+    init(_ name: String, _ traits: RowTraits, _ feed: (any ViewFeed)?, part: CapturedRows? = nil) {
+        (self.summary, self.traits, self.feed, self.part) = (name, traits, feed, part)
     }
 
     /// Records why the stream cannot apply the view's newest checkpoint, or that it can.
@@ -41,7 +44,8 @@ package final class ViewSource: StreamSource, CapableSource {
     /// Waits for the view's rows, because a new stream would otherwise take the view to be empty.
     package func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
         let pause = Wakeup()
-        while try self.state().version == nil {
+        while case let state = try self.state(), state.number == 0 {
+            if let error = state.rowError { throw ConnectorError(.user, retry: .never, error) }
             guard ConnectorCaller.current?.isCancelled() != true else {
                 throw ConnectorError(.external, retry: .after(.seconds(1)), "the view '\(self.summary)' is not ready")
             }
@@ -60,7 +64,8 @@ package final class ViewSource: StreamSource, CapableSource {
             throw ConnectorError(.user, retry: .never, message)
         }
         guard state.isDropped else { return state }
-        throw ConnectorError(.user, retry: .never, "the materialized view '\(self.summary)' has been dropped")
+        let subject = self.part == nil ? "the materialized view" : "the capture of the table"
+        throw ConnectorError(.user, retry: .never, "\(subject) '\(self.summary)' has been dropped")
     }
 
     private final class Reader: RemoteStreamReader {
@@ -87,9 +92,11 @@ package final class ViewSource: StreamSource, CapableSource {
             block.removeAll()
             guard let position else { return }
             var state = try self.source.state()
-            state.version = nil
+            state.versions = []
             guard exchange(&self.polled, with: state).number != state.number else { return }
-            unsafe block.append(StreamMessage(value: nil, key: nil, timestamp: nil, position: position, split: 0))
+            let (record, now): (StaticString, Int64) = (#"{"n":0}"#, SystemWallClock().millisecondsSince1970)
+            let value = unsafe UnsafeRawBufferPointer(start: record.utf8Start, count: record.utf8CodeUnitCount)
+            unsafe block.append(StreamMessage(value: value, key: nil, timestamp: now, position: position, split: 0))
             self.position = position + 1
         }
 

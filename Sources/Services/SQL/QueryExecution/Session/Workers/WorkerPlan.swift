@@ -178,6 +178,8 @@ struct WorkerPlan {
             writer.write(function.parameters) { field, writer in field.write(to: &writer) }
             Field(function.name, function.type).write(to: &writer)
             writer.write(function.body)
+            writer.write(function.dialect?.rawValue ?? "")
+            writer.write(function.isStrict)
         }
         if hasBinding { WorkerBinding.write(member, definitions: statements.keys.sorted(), to: &writer) }
     }
@@ -225,12 +227,14 @@ struct WorkerPlan {
 
     private static func function(_ reader: inout MessageReader) throws(MessageError) -> FunctionDefinition {
         let (parameters, result) = (try reader.readArray(Field.init(from:)), try Field(from: &reader))
-        return FunctionDefinition(
+        var function = FunctionDefinition(
             name: result.name,
             parameters: parameters,
             type: result.type,
             body: try reader.readText()
         )
+        (function.dialect, function.isStrict) = (Dialect(rawValue: try reader.readText()), try reader.readFlag())
+        return function
     }
 
     private static func table(_ reader: inout MessageReader) throws(MessageError) -> Catalog.Entry {

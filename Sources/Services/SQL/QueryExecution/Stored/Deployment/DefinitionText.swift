@@ -57,7 +57,12 @@ struct DefinitionText {
 
     /// The text before the options.
     var head: [UInt8] { Array(self.bytes[..<self.optionsStart]) }
-    var declaresColumns: Bool { self.columns != nil }
+
+    /// The definitions of the columns that have an expression.
+    var computedColumns: [UInt8] {
+        let items = (self.columns?.items ?? []).map { Array(self.bytes[$0.range]) + "\n,".utf8 }
+        return items.filter { Self.tokens($0).contains(Array("as".utf8)) }.flatMap(\.self)
+    }
 
     /// Returns the tokens of a text, in which only quoted names and strings keep their case.
     static func tokens(_ bytes: [UInt8]) -> [[UInt8]] {

@@ -80,6 +80,7 @@ struct Deployer: StatementComponent {
                 let (key, bound) = try bind(base)
                 guard let bound else { return (Deployment([.init(key, .keep)]), base, base) }
                 let planner = try DeploymentPlanner(bound, in: base, rebuilding: rebuilding, self.builder)
+                try self.refreshCaptures(for: planner.deployment, in: base)
                 guard !self.cancellation.isCancelled else { throw .cancelled }
                 let state = try self.server.store.update { state throws(QueryError) in
                     try state.apply(planner.deployment, plannedIn: base)
@@ -89,6 +90,25 @@ struct Deployer: StatementComponent {
             } catch {
                 guard error == CatalogState.outdated, attempt < Self.bindingLimit else { throw error }
                 attempt += 1
+            }
+        }
+    }
+
+    /// Makes the captures from which new generations will start include all transactions that have been committed.
+    private func refreshCaptures(for deployment: Deployment, in base: CatalogState) throws(QueryError) {
+        var refreshed: Set<ObjectKey> = []
+        for step in deployment.steps where self.server.dryRun == nil {
+            let new: Generation? =
+                switch step.action {
+                case .create(let object): object.pending
+                case .rebuild(let generation): generation
+                case .keep, .define, .alter: nil
+                }
+            guard let new, !base.waitsForCapture(new), let capture = base.capture(of: new),
+                refreshed.insert(capture.key).inserted
+            else { continue }
+            try self.server.views.refresh(capture, cancellation: self.cancellation) {
+                if $0.hasPrefix("waiting") { self.notify($0) }
             }
         }
     }

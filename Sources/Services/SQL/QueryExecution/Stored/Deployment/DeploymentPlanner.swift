@@ -4,6 +4,7 @@ internal import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
+internal import StreamQuery
 
 /// The decision which views keep their state and which are rebuilt, when one definition changes.
 ///
@@ -109,7 +110,8 @@ struct DeploymentPlanner: StatementComponent {
             throw QueryError(
                 "dependent-objects",
                 "cannot change \(root.title), because that would break \(old.title): \(error.message)",
-                help: "change or drop '\(old.name)' first"
+                help:
+                    "change or drop '\(old.name)' first; to rename a column, add the new one before you remove the old one"
             )
         }
     }
@@ -145,14 +147,20 @@ struct DeploymentPlanner: StatementComponent {
         }
         var candidate = try builder.candidate()
         candidate.generation.awaited = self.awaited(by: candidate.generation)
-        try self.checkHistory(of: old, candidate, cause: cause)
+        if rebuilding != nil { candidate.generation.rejectedSnapshot = self.base.capture(of: old.current)?.current?.id }
+        try self.checkHistory(of: old, candidate, builder, cause: cause)
         if cause == nil { self.warnings = candidate.warnings }
+        if case let zones = [old.definition, bound.object.definition].map({ $0.settings["timezone"] ?? "UTC" }),
+            zones[0] != zones[1]
+        {
+            reason = reason ?? "it was defined in the time zone \(zones[0]), and the session has \(zones[1])"
+        }
         reason = reason ?? cause.map { "\($0.title) has changed" } ?? "its query, its order or its inputs differ"
         return .init(old.key, .rebuild(candidate.generation), because: reason ?? "")
     }
 
     private func inputs(of generation: Generation) -> [StoredObject] {
-        PinnedObjects(in: Array(generation.script.utf8)).catalog.materializedViews
+        PinnedObjects(in: Array(generation.script.utf8)).catalog.materializedViews.filter { !$0.isCapture }
     }
 
     private func awaited(by generation: Generation) -> [String] {
@@ -171,12 +179,25 @@ struct DeploymentPlanner: StatementComponent {
     private func checkHistory(
         of view: StoredObject,
         _ new: GenerationBuilder.Candidate,
+        _ builder: GenerationBuilder,
         cause: StoredObject?
     ) throws(QueryError) {
         let server = self.builder.server
         if cause != nil, try !server.views.supportsLayers() { throw .olderNodes }
-        guard !new.generation.options.allowsPartial, view.current?.isStreaming == true,
-            let input = try server.views.input(of: view), let loss = new.plan.lostInput(since: input, self.cancellation)
+        guard !new.generation.options.allowsPartial, let old = view.current, old.isStreaming,
+            let input = try server.views.input(of: view)
+        else { return }
+        // A table that is no longer followed has no splits to compare, so the old plan says what it has lost.
+        let isFollowed = { (table: any Table) in
+            (table as? StreamInputTable)?.streaming.isBounded == false && new.generation.isStreaming
+        }
+        let bounded = Set(
+            new.plan.draft.inputs.filter { !isFollowed($0.table) }.compactMap { $0.reference.tableName?.lowercased() }
+        )
+        guard
+            let loss = new.plan.lostInput(since: input, self.cancellation)
+                ?? (bounded.isEmpty
+                    ? nil : (try? builder.plan(old.script))?.lostInput(since: input, among: bounded, self.cancellation))
         else { return }
         let subject =
             "cannot build the materialized view '\(view.name)': the new rows would be incomplete, because \(loss)"

@@ -31,7 +31,12 @@ final class DryRun: Sendable {
     let original: (any CatalogStore)?
     private let state = Mutex<(entries: [Entry], started: Set<ObjectKey>)>(([], []))
 
-    init(original: (any CatalogStore)?) { self.original = original }
+    /// Whether the session cannot end the dry run, because it checks a file that may try to.
+    let isPermanent: Bool
+
+    init(original: (any CatalogStore)?, isPermanent: Bool = true) {
+        (self.original, self.isPermanent) = (original, isPermanent)
+    }
 
     var rows: [[String]] {
         self.state.withLock { $0.entries.map { [$0.name, $0.kind, $0.outcome.rawValue, $0.reason] } }
@@ -86,14 +91,26 @@ final class DryRun: Sendable {
 extension QuerySession {
     /// Starts or ends a dry run.
     func setDryRun(_ value: String) throws(QueryError) {
-        guard let isOn = TableOptions.flags[value.lowercased()] ?? ["on": true, "off": false][value.lowercased()] else {
+        guard
+            let isOn = TableOptions.flags[value.lowercased()]
+                ?? ["on": true, "off": false, "always": true][value.lowercased()]
+        else {
             throw QueryError("option-value", "'\(value)' is not a valid value of dry_run", help: "use true or false")
         }
         guard var server = self.server else {
             throw QueryError("unsupported", "dry_run needs a SQL server", help: "use weir check")
         }
+        guard isOn || server.dryRun?.isPermanent != true else {
+            throw QueryError(
+                "unsupported",
+                "a file that is being checked cannot end the dry run",
+                help: "remove the setting"
+            )
+        }
         if isOn, server.dryRun == nil {
-            (server.dryRun, server.store) = (DryRun(original: server.store), MemoryCatalog(try server.store.latest()))
+            (server.dryRun, server.store) = (
+                DryRun(original: server.store, isPermanent: value == "always"), MemoryCatalog(try server.store.latest())
+            )
         } else if !isOn, let original = server.dryRun?.original {
             (server.dryRun, server.store) = (nil, original)
         }

@@ -43,12 +43,14 @@ struct PlannedView {
     }
 
     /// Describes the input that an earlier job has read and that a new job would not find, if that is already certain.
-    func lostInput(since old: ViewInput, _ cancellation: QueryCancellation) -> String? {
+    func lostInput(since old: ViewInput, among names: Set<String>? = nil, _ cancellation: QueryCancellation) -> String?
+    {
         guard let sources = try? self.stream?.sources() else { return nil }
         let (now, end) = (SystemWallClock().millisecondsSince1970, ContinuousClock.now + Self.listingTimeout)
         var input = ViewInput(entries: [:])
         ConnectorCaller(isCancelled: { .now > end || cancellation.isCancelled }).run {
-            for part in sources.parts where part.source.capabilities.transactions == nil {
+            for part in sources.parts
+            where part.source.capabilities.transactions == nil && names?.contains(part.name) != false {
                 guard let splits = try? (part.source as? any StreamSource)?.discoverSplits() else { continue }
                 for split in splits {
                     input.noteStart(of: sources.title(ofSplit: "\(part.name):\(split.name)"), at: split.position)

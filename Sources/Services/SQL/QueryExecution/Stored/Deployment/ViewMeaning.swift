@@ -22,14 +22,18 @@ struct ViewMeaning: Equatable {
         try walker.add(query.plan, needed: query.plan.columnIDs)
         self.parts = walker.parts + [query.plan.columns.map { walker.numbers[$0.id] }, query.fields]
         self.parts += [
-            job?.retain, job?.orderBy, job?.rules.contains(.followsClock), draft.settings.zone,
+            job?.retain, job?.orderBy, job?.rules.contains(.followsClock), walker.usesZone ? draft.settings.zone : nil,
             stream?.explained.shapes,
         ]
         self.details = walker.details
         guard !walker.isExact else { return }
         let program = script.prefix(pinned.programLength)
-        let texts = pinned.catalog.objects.filter { $0.kind != .materializedView }.map { object in
-            object.kind == .table ? DefinitionText(object.definition.text).head : Array(object.definition.text.utf8)
+        let objects = pinned.catalog.objects.filter {
+            $0.kind != .materializedView && $0.name != PinnedObjects.queryName
+        }
+        let texts = objects.map { object in
+            object.kind == .table
+                ? DefinitionText(object.definition.text).computedColumns : Array(object.definition.text.utf8)
         }
         self.parts += ([Array(program)] + texts).map(DefinitionText.tokens)
     }
@@ -45,6 +49,10 @@ private final class PlanDescription {
 
     /// Whether the parts are complete; some operators and functions hold code, which only the text describes.
     private(set) var isExact = true
+
+    /// Whether a value or a function could depend on the time zone.
+    var usesZone: Bool { self.hasTimes || !self.isExact }
+    private var hasTimes = false
 
     private let draft: JobDraft
     private let pinned: CatalogState
@@ -63,8 +71,14 @@ private final class PlanDescription {
             self.numbers[column.id] = self.nextNumber
             self.nextNumber += 1
             self.parts.append(column.type)
+            self.note(column.type)
             self.details.append(column.details)
         }
+    }
+
+    private func note(_ type: SQLType) {
+        let times: [SQLType] = [.date, .time, .timestamp, .timestamptz]
+        if type.leaves.contains(where: { times.contains($0) }) { self.hasTimes = true }
     }
 
     func add(_ plan: LogicalPlan, needed: Set<Int>) throws(QueryError) {
@@ -169,12 +183,17 @@ private final class PlanDescription {
         var result = value
         result.arguments = value.arguments.map(self.normal)
         if value.columnID == nil { self.details.append(value.details) }
+        self.note(value.type)
+        // Zero equals its negative, but they give different results.
+        if case .double(let number)? = value.literalValue { self.parts.append(number.bitPattern) }
         switch value.kind {
+        case .call(let name): if ["time", "date", "zone"].contains(where: name.contains) { self.hasTimes = true }
         case .column(let id): result.kind = .column(self.numbers[id] ?? -1)
         case .external(let function):
+            if function.isDeterminedByName { self.hasTimes = true }
             if let stored = try? self.pinned[ObjectKey(.function, function.name)]?.function() {
                 let forms = Reader.read(SourceFile(name: "", text: stored.body)).forms
-                self.parts += [stored.parameters, forms.map(Self.text)]
+                self.parts += [stored.parameters, stored.isStrict, forms.map(Self.text)]
             } else if !function.isDeterminedByName {
                 self.isExact = false
             }

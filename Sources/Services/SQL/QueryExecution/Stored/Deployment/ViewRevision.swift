@@ -26,12 +26,13 @@ struct ViewRevision: StatementComponent {
                 || (try? self.builder.candidate())?.generation.isStreaming == false
         else { return nil }
         var reason = "only its text has changed"
-        if new.generation.script != self.old.script {
+        if !new.generation.script.utf8.elementsEqual(self.old.script.utf8) {
             guard let plan = self.oldPlan(), plan.meaning == new.plan.meaning else { return nil }
             let restarts = ViewJob(script: Array(new.generation.script.utf8)) != job || self.sourcesDiffer(plan, new)
             if restarts { reason = "its job continues from its checkpoint with other options" }
             if !restarts, self.old.isStreaming { new.generation.script = self.old.script }
         }
+        guard (new.generation.capture == nil) == (self.old.capture == nil) else { return nil }
         let restarts =
             self.old.isStreaming
             && (new.generation.script, new.generation.options.parallelism) != (
@@ -41,7 +42,8 @@ struct ViewRevision: StatementComponent {
         if new.generation.options != self.old.options, !restarts { reason = "its options have changed" }
         new.generation.id = self.old.id
         let isSame =
-            (new.generation.script, new.generation.definition, new.generation.options) == (
+            new.generation.capture == self.old.capture
+            && (new.generation.script, new.generation.definition, new.generation.options) == (
                 self.old.script, self.old.definition, self.old.options
             )
         let isSettled = self.view.replacement.map { $0.id == self.old.id } ?? !self.old.isOutdated
@@ -64,8 +66,9 @@ struct ViewRevision: StatementComponent {
             return new
         }
         let program = String(decoding: self.old.script.utf8.prefix(self.pinned.programLength), as: UTF8.self)
+        let keys = (objects + self.pinned.catalog.materializedViews.filter(\.isCapture)).map(\.key)
         return try? self.builder.plan(
-            program + PinnedObjects.lines(for: objects.map(\.key), in: self.pinned.catalog, replacing: moved)
+            program + PinnedObjects.lines(for: keys, in: self.pinned.catalog, replacing: moved)
         )
     }
 

@@ -1,0 +1,100 @@
+package import Columns
+
+/// The columns of one database table that a view reads from a capture, or that a capture stores.
+package struct CapturedRows: Hashable, Sendable {
+    /// The name of the stored table.
+    package let table: String
+
+    /// The name of the table in its database.
+    package let source: String
+    package let key: [String]
+    package var fields: [Field]
+
+    /// The `WITH` clause by which the table is reached, and the secrets that it names.
+    package var options = ""
+    package var secrets: [String] = []
+
+    package init(table: String, source: String, key: [String], fields: [Field]) {
+        (self.table, self.source, self.key, self.fields) = (table.lowercased(), source, key, fields)
+    }
+
+    /// The columns of the stored rows, of which the last two describe the values that could not be decoded.
+    package var storedFields: [Field] { self.fields + CellErrors.fields }
+
+    /// Returns whether both have the same rows, and agree about the types of their common columns.
+    func isCompatible(with other: CapturedRows) -> Bool {
+        (self.table, self.source, self.key) == (other.table, other.source, other.key)
+            && other.fields.allSatisfy { field in
+                !self.fields.contains { $0.name == field.name && $0.type != field.type }
+            }
+    }
+
+    /// Returns whether these rows have everything that a view needs.
+    package func serves(_ need: CapturedRows) -> Bool {
+        self.isCompatible(with: need) && Set(self.fields.map(\.name)).isSuperset(of: need.fields.map(\.name))
+    }
+}
+
+/// The tables that a generation reads from a capture, or stores if it belongs to that capture.
+package struct CaptureUse: Hashable, Sendable {
+    /// The start of the name of a capture, which is in a schema where no statement can create an object.
+    package static let prefix = "weir.capture_"
+
+    package let name: String
+    package var parts: [CapturedRows]
+
+    package init(name: String, parts: [CapturedRows]) { (self.name, self.parts) = (name, parts) }
+
+    func serves(_ needs: [CapturedRows]) -> Bool {
+        needs.allSatisfy { need in self.parts.contains { $0.serves(need) } }
+    }
+}
+
+extension StoredObject {
+    /// Whether this is the hidden view that reads the changes of a database for all other views.
+    package var isCapture: Bool { self.key.name.hasPrefix(CaptureUse.prefix) && self.kind == .materializedView }
+}
+
+extension Generation {
+    /// The reason why the capture cannot read the tables of this generation, and therefore omits them.
+    package var exclusion: String? { self.notes[Self.exclusionNote] }
+    package static let exclusionNote = "excluded"
+
+    /// The generation of the capture that must be replaced before this one starts, because a rebuild was requested.
+    package var rejectedSnapshot: String? {
+        get { self.notes["rejected-snapshot"] }
+        set { self.notes["rejected-snapshot"] = newValue }
+    }
+}
+
+extension CatalogState {
+    /// Returns the capture that a generation of a view reads.
+    package func capture(of generation: Generation?) -> StoredObject? {
+        generation?.capture.flatMap { self[.relation($0.name)] }.flatMap {
+            [$0.current?.id, $0.pending?.id].contains(generation?.id) ? nil : $0
+        }
+    }
+
+    /// Returns whether a pending generation of a view needs a snapshot that its capture does not have yet.
+    package func waitsForCapture(_ generation: Generation) -> Bool {
+        guard let use = generation.capture else { return false }
+        guard let current = self[.relation(use.name)]?.current else { return true }
+        return current.capture?.serves(use.parts) != true || current.id == generation.rejectedSnapshot
+    }
+
+    /// Returns the generations that read from a capture, from the oldest to the newest.
+    package func readers(ofCapture name: String) -> [(view: StoredObject, generation: Generation)] {
+        self.materializedViews.filter { !$0.isCapture }.flatMap { view in
+            [view.current, view.pending].compactMap(\.self).filter { $0.capture?.name == name && !$0.hasFailed }.map {
+                (view, $0)
+            }
+        }.sorted { ($0.generation.createdAt, $0.generation.id) < ($1.generation.createdAt, $1.generation.id) }
+    }
+
+    /// The names of the captures that exist or are needed.
+    package var captureNames: [String] {
+        Set(
+            self.materializedViews.flatMap { [$0.current?.capture?.name, $0.pending?.capture?.name] }.compactMap(\.self)
+        ).sorted()
+    }
+}

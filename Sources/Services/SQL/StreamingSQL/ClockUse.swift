@@ -1,0 +1,62 @@
+internal import Expressions
+internal import QueryPlan
+
+/// The ways in which the values of a query depend on the current time.
+struct ClockUse {
+    /// Whether any value does, apart from the comparisons that the stream updates.
+    private(set) var isRead = false
+
+    /// Whether such a value is compared, so that a row may stay in a result that it should have left.
+    private(set) var isCompared = false
+
+    private let followsClock: Bool
+    private var columns: Set<Int> = []
+    private var seen: Set<Int> = []
+
+    init(_ plan: LogicalPlan, followsClock: Bool) {
+        self.followsClock = followsClock
+        self.examine(plan)
+    }
+
+    private func depends(_ value: Expression) -> Bool {
+        value.readsClock || !value.columnIDs.isDisjoint(with: self.columns)
+    }
+
+    private func isFollowed(_ condition: Expression) -> Bool {
+        guard self.followsClock, case .compare = condition.kind else { return false }
+        return condition.arguments.contains(where: \.risesWithClock)
+            && condition.arguments.count(where: self.depends) == 1
+    }
+
+    private mutating func examine(_ plan: LogicalPlan) {
+        for input in plan.inputs { self.examine(input) }
+        var (values, defined) = (plan.expressions, plan.expressions.map { Optional($0) })
+        switch plan.operation {
+        case .filter(let condition), .join(_, let condition):
+            (values, defined) = (condition.conjuncts.filter { !self.isFollowed($0) }, [])
+        case .shared(let shared):
+            if self.seen.insert(shared.id).inserted { self.examine(shared.plan) }
+            defined = shared.plan.columns.map(\.expression)
+        case .values(let rows):
+            values = rows.flatMap(\.self)
+            defined = plan.columns.indices.map { index in rows.map { $0[index] }.first(where: self.depends) }
+        case .unionAll:
+            defined = plan.columns.indices.map { index in
+                plan.inputs.map { $0.columns[index].expression }.first(where: self.depends)
+            }
+        case .aggregate(let keys, let calls): defined = keys + calls.map { $0.arguments.first(where: self.depends) }
+        case .project, .extend: break
+        default: defined = []
+        }
+        self.isRead = self.isRead || values.contains(where: \.readsClock)
+        self.isCompared =
+            self.isCompared
+            || values.contains { value in
+                value.contains { if case .compare = $0.kind { self.depends($0) } else { false } }
+            }
+        for case (let column, let value?) in zip(plan.columns.suffix(defined.count), defined) where self.depends(value)
+        {
+            self.columns.insert(column.id)
+        }
+    }
+}

@@ -1,0 +1,76 @@
+internal import CatalogCore
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import QueryExecution
+
+/// The search for the views whose tables or columns make a capture fail, so that it can continue without them.
+struct CaptureWatch {
+    let store: any CatalogStore
+    let connectors: @Sendable ([String: String]) -> any ConnectorResolver
+    private let probes = BackgroundSteps()
+
+    /// The outcome of a probe, after which the next one waits longer.
+    private struct Unsettled: Error {}
+
+    init(store: any CatalogStore, connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver) {
+        (self.store, self.connectors) = (store, connectors)
+    }
+
+    /// Returns the trouble of a capture's current job, and checks the tables of its readers while it has any.
+    func examine(
+        _ capture: StoredObject,
+        _ job: JobCatalog.Job,
+        doubt: String?,
+        in catalog: CatalogState
+    ) -> CapturePlanner.Trouble? {
+        let (failure, readers) = (job.programFailure, catalog.readers(ofCapture: capture.key.name))
+        if failure != nil || capture.current?.snapshotCause != nil
+            || readers.contains(where: { $0.generation.exclusion != nil })
+        {
+            self.probes.start(job.id) { [store, connectors] _ in
+                try Self.probe(readers, in: catalog, store, connectors([:]))
+                throw Unsettled()
+            }
+        }
+        guard let current = capture.current, let cause = doubt ?? failure else { return nil }
+        let needsSnapshot =
+            doubt != nil || [SnapshotAdvice.ending, "cannot decode the record"].contains(where: cause.contains)
+        let text = cause.replacing("; " + SnapshotAdvice.text, with: "").replacing(
+            SnapshotAdvice.text,
+            with: "wait for the snapshot"
+        )
+        return .init(of: current.id, cause: text, needsSnapshot: needsSnapshot)
+    }
+
+    private static func probe(
+        _ readers: [(view: StoredObject, generation: Generation)],
+        in catalog: CatalogState,
+        _ store: any CatalogStore,
+        _ connectors: any ConnectorResolver
+    ) throws {
+        var problems: [CapturedRows: String] = [:]
+        for need in Set(readers.flatMap { $0.generation.capture?.parts ?? [] }) {
+            problems[need] = try need.problem(secrets: catalog, connectors: connectors)
+        }
+        let found = readers.map { ($0.generation.capture?.parts ?? []).lazy.compactMap { problems[$0] }.first }
+        // A problem that all readers have is one of the database, which the capture's own job reports.
+        guard found.contains(nil), found != readers.map(\.generation.exclusion) else { return }
+        try store.update { state in
+            for ((view, generation), problem) in zip(readers, found) {
+                state.annotate(generation.id, of: view.key, Generation.exclusionNote, problem)
+            }
+        }
+    }
+}
+
+extension JobCatalog.Job {
+    /// The error with which the job's program has failed recently, as opposed to the loss of a process.
+    var programFailure: String? {
+        let recent = self.restarts.trouble(at: SystemWallClock().millisecondsSince1970).map(\.reason)
+        return self.failure ?? recent.last { $0.hasPrefix("its program failed") }
+    }
+}
