@@ -165,6 +165,7 @@ check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's
 .PHONY: check-sql-clients bench-views
 bench-views: build test-broker ## Compare a materialized view with PostgreSQL's (FILTER=lookup selects workloads)
 	@scripts/setup --sql-clients
+	scripts/bench-layers $(WEIR) --filter '$(FILTER)'
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
 
 check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
@@ -421,7 +422,7 @@ verify-part-view-failures:
 	$(LONG_TESTS) -k test_views.LongViews -k test_a_result_of_very_wide_rows -k test_ten_jobs_with
 
 verify-part-view-sources:
-	$(LONG_TESTS) -k LongViewsOfSources -k test_view_layers.RandomGraphs
+	$(LONG_TESTS) -k LongViewsOfSources -k test_view_layers.RandomGraphs -k when_its_column_returns -k test_thirty_views
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1

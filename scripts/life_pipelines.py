@@ -30,7 +30,7 @@ def declaration(operator: str) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Pipeline:
-    """One job, a view, or a chain in which a second job counts the first one's output in windows."""
+    """One job, three layers of views, or a chain in which a second job counts the first one's output in windows."""
 
     shape: str
     language: str
@@ -60,8 +60,13 @@ class Pipeline:
     def programs(self, systems: dict[str, System]) -> dict[str, str]:
         """Returns the text of each program by its file name. The first job starts with a batch job."""
         if self.shape == "view":
-            query = QUERIES[self.operator].format("events")
-            return {"results": self.table(systems[self.source], "events") + f"CREATE OR REPLACE MATERIALIZED VIEW results AS {query};"}
+            # The last view reads the first on two paths.
+            views = {"bottom": QUERIES[self.operator].format("events"), "middle": "FROM bottom WHERE n % 2 = 0",
+                     "results": "FROM middle UNION ALL FROM bottom WHERE n % 2 = 1"}
+            column = "n" if "n" in COLUMNS[self.operator] else "id"
+            return {"results": self.table(systems[self.source], "events") + "".join(
+                f"CREATE OR REPLACE MATERIALIZED VIEW {name} AS {query.replace(' n % ', f' {column} % ')};"
+                for name, query in views.items())}
         source, sink = systems[self.source], systems[self.sink]
         first = f"first.{self.language}"
         if self.shape == "job":
