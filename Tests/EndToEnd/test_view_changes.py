@@ -82,6 +82,17 @@ class InPlace(OnOneNode):
 
         self.assertEqual(self.fresh("m"), [(111,)])
 
+    def test_each_view_and_each_rebuild_has_its_own_dead_letters(self):
+        self.append("t", (1, 1))
+        self.run_all(self.table(), *(f"CREATE MATERIALIZED VIEW {name} AS SELECT sum(v) FROM t" for name in "mn"),
+                     f"ALTER TABLE t SET (on_error = 'dead_letter', dead_letter_path = '{self.folder}/dead')")
+
+        self.append("t", (1, "bad"), (1, 10))
+        self.assertEqual((self.fresh("m"), self.fresh("n")), ([(11,)], [(11,)]))
+        self.sql.run("ALTER MATERIALIZED VIEW m REBUILD")
+
+        self.until(lambda: sum("bad" in path.read_text() for path in self.folder.glob("dead/*/part-*")) == 3, "three jobs have written it")
+
     def test_an_added_column_changes_no_view_and_serves_new_ones(self):
         self.with_history("SELECT * FROM t", "CREATE VIEW p AS SELECT * FROM t")
 
@@ -189,6 +200,14 @@ class Rebuilds(OnOneNode):
         for zone, hour in ("UTC", "0"), ("Asia/Tokyo", "9"):
             self.run_all(f"SET timezone = '{zone}'", "CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT hour(to_timestamp(v)) FROM t")
             self.assertEqual(self.sql.value("TABLE m"), hour)
+
+    def test_history_is_protected_under_any_name_of_its_source(self):
+        self.with_history("SELECT sum(v) AS s FROM t")
+        self.run_all(self.table().replace("TABLE t ", "TABLE u "), "CREATE MATERIALIZED VIEW late AS FROM u",
+                     "CREATE MATERIALIZED VIEW above AS SELECT s FROM m")
+
+        for view, source in ("m", "u"), ("m", "late"), ("m", f"'{self.folder}/t*.jsonl'"), ("above", "t"):
+            self.refuses(f"CREATE OR REPLACE MATERIALIZED VIEW {view} AS SELECT sum(v) AS s FROM {source}", "55000", "allow_partial")
 
     def test_a_table_cannot_stop_being_followed_at_the_cost_of_history(self):
         self.with_history()
@@ -321,6 +340,14 @@ class Looking(OnOneNode):
             file.write('{"k": 3, ')
 
         self.assertEqual(self.sql.query("TABLE t"), [("1", "2")])
+
+    def test_a_query_of_rotated_files_warns_of_copies(self):
+        self.append("t", (1, 2))
+        (self.folder / "t.jsonl.1.jsonl").write_text('{"k": 1, "v": 2}\n')
+
+        self.run_all(self.table(), "TABLE t")
+
+        self.assertIn("rotated copy twice", str(self.sql.notices))
 
     def test_a_repeatable_transaction_keeps_one_snapshot_of_each_view(self):
         self.append("t", (1, 1))

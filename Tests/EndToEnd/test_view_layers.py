@@ -179,6 +179,19 @@ class Layers(WithTotals):
         self.until(lambda: server.sql("SELECT s FROM sums ORDER BY k") == ["6", "200"], "the change arrives")
         self.until(lambda: server.sql("SELECT s FROM log ORDER BY s") == ["-5", "5", "6", "200"], "each change is logged once")
 
+    def test_a_program_copies_the_values_of_a_view_exactly(self):
+        server = self.enterContext(Server())
+        query = """SELECT '2024-01-02 03:04:05.123456+00'::TIMESTAMPTZ AS at, 12345678901234567890.0123456789::NUMERIC(30, 10) AS n,
+            '01:02:03.456789'::TIME AS t, INTERVAL '1 month 2 days' AS i, '\\x00ff'::BYTEA AS b, ARRAY[1, 2] AS l"""
+        server.sql(f"CREATE TABLE copied AS {query} WITH NO DATA; ALTER TABLE copied ADD PRIMARY KEY (at)")
+        self.sql.run(f"CREATE MATERIALIZED VIEW typed AS {query}")
+
+        self.submit("typed.fl", f"""(define-dataflow typed (source changes (stored-table "{self.schema}.typed"))
+            (flow rows changes (map (lambda (change) (get change :after)))) (sink rows (postgres-table "copied" :url "{server.url()}")))
+            (submit-job typed)""", "--checkpoint-interval", "200ms")
+
+        self.until(lambda: server.sql("TABLE copied") == server.sql(query), "the row arrives")
+
 
 class Time(OnOneNode):
     def add(self, *offsets):
@@ -226,7 +239,8 @@ class Time(OnOneNode):
         self.add(-60)
         for query in ["SELECT k FROM t WHERE k = 1 OR ts > now()", "SELECT count(*) FILTER (WHERE ts > now()) FROM t",
                       "SELECT k FROM t WHERE ts > (SELECT now())", "WITH c AS (SELECT now() AS n) SELECT k FROM t, c WHERE ts > n",
-                      "SELECT k FROM (SELECT *, now() AS n FROM t) WHERE ts > n", "SELECT list_filter([ts], x -> x > now()) FROM t"]:
+                      "SELECT k FROM (SELECT *, now() AS n FROM t) WHERE ts > n", "SELECT list_filter([ts], x -> x > now()) FROM t",
+                      "SELECT k FROM t WHERE date_diff('second', ts, now()) IN (-1, 0, 1, 2)"]:
             self.run_all("DROP MATERIALIZED VIEW IF EXISTS m", f"CREATE MATERIALIZED VIEW m AS {query}")
             self.sql.notices.clear()
 

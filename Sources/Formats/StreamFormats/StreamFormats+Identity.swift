@@ -16,6 +16,9 @@ package struct TableIdentity: Hashable, Sendable {
 
     /// Whether a column's name selects its values, so that its position does not matter.
     package let matchesNames: Bool
+
+    /// The connector and the names of the files or topics, however they are decoded.
+    package var origin: [String] { [self.connector] + self.paths }
 }
 
 extension StreamFormats {

@@ -101,6 +101,16 @@ function edge(from, to) {
   return h("path", { d: `${d}m-6 -4l6 4l-6 4` });
 }
 
+function box(key, { name, kind, href, status, delay, problem, inputs, x, y }) {
+  const origin = inputs.length ? `from ${inputs.map((input) => input.name).join(", ")}` : null;
+  return h("a", {
+    key, href, class: `is-${kind.replace(" ", "-")}`, title: [`${kind} ${name}`, origin, problem].filter(Boolean).join("\n"),
+    style: { left: `${x}px`, top: `${y}px`, width: `${WIDTH}px`, height: `${HEIGHT}px` },
+  }, h("b", {}, name),
+  h("small", {}, status ?? kind, delay === null ? null : h("span", {}, `${duration(delay)} old`)),
+  origin && h("small", { class: "origin" }, origin));
+}
+
 /** Renders the graph, or nothing if the catalog has no relations. */
 export function graphPanel() {
   const all = known.catalog ? makeNodes() : new Map();
@@ -115,9 +125,5 @@ export function graphPanel() {
     h("div", { class: "canvas", tabindex: 0, role: "region", "aria-label": "Tables, views and jobs" },
       h("div", { style: size },
         h("svg", { "aria-hidden": "true" }, nodes.map((node) => node.inputs.map((input) => edge(input, node)))),
-        [...shown].map(([key, { name, kind, href, status, delay, problem, inputs, x, y }]) =>
-          h("a", {
-            key, href, class: `is-${kind.replace(" ", "-")}`, style: { left: `${x}px`, top: `${y}px`, width: `${WIDTH}px`, height: `${HEIGHT}px` },
-            title: [`${kind} ${name}`, inputs.length && `from ${inputs.map((input) => input.name).join(", ")}`, problem].filter(Boolean).join("\n"),
-          }, h("b", {}, name), h("small", {}, status ?? kind, delay === null ? null : h("span", {}, `${duration(delay)} old`)))))));
+        [...shown].toSorted(([, a], [, b]) => a.x - b.x || a.y - b.y).map(([key, node]) => box(key, node)))));
 }

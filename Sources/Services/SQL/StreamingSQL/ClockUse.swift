@@ -1,3 +1,4 @@
+internal import Columns
 internal import Expressions
 internal import QueryPlan
 
@@ -32,8 +33,8 @@ struct ClockUse {
         for input in plan.inputs { self.examine(input) }
         var (values, defined) = (plan.expressions, plan.expressions.map { Optional($0) })
         switch plan.operation {
-        case .filter(let condition), .join(_, let condition):
-            (values, defined) = (condition.conjuncts.filter { !self.isFollowed($0) }, [])
+        case .filter, .join:
+            (values, defined) = (values.flatMap(\.conjuncts).filter { !self.isFollowed($0) }, [])
         case .shared(let shared):
             if self.seen.insert(shared.id).inserted { self.examine(shared.plan) }
             defined = shared.plan.columns.map(\.expression)
@@ -52,7 +53,7 @@ struct ClockUse {
         self.isCompared =
             self.isCompared
             || values.contains { value in
-                value.contains { if case .compare = $0.kind { self.depends($0) } else { false } }
+                value.contains { $0.type == .boolean && self.depends($0) }
             }
         for case (let column, let value?) in zip(plan.columns.suffix(defined.count), defined) where self.depends(value)
         {

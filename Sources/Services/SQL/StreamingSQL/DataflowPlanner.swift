@@ -94,8 +94,8 @@ final class DataflowPlanner {
     private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
         let draft = try self.lowering.draft(query)
         var plan = self.addInputs(draft, of: query)
-        if draft.plan == nil, let stage = try self.addDifferences(after: query) {
-            (plan.stages, plan.hasTime) = (plan.stages + [stage], false)
+        if draft.plan == nil, let stages = try self.addDifferences(after: query) {
+            (plan.stages, plan.hasTime) = (plan.stages + stages, false)
             return plan
         }
         guard let logical = draft.plan else {
@@ -143,8 +143,8 @@ final class DataflowPlanner {
         return plan
     }
 
-    /// Adds the stage that emits the changes of a materialized view, if the input of a step announces its checkpoints.
-    private func addDifferences(after query: DataflowQuery) throws(QueryError) -> DataflowQuery.Stage? {
+    /// Adds the stages that emit the changes of a materialized view, if the input of a step announces its checkpoints.
+    private func addDifferences(after query: DataflowQuery) throws(QueryError) -> [DataflowQuery.Stage]? {
         let views = self.environment.views ?? ProgramViews(of: self.environment.program, feeds: nil)
         let input = self.dataflow.flows.first { $0.name == query.flow }?.head.inputs.first
         guard
@@ -165,9 +165,30 @@ final class DataflowPlanner {
             "the last rows of \(source.summary): "
             + fields.map { "\($0.name) \($0.type.storage.rawValue)" }.sorted().joined(separator: ", ")
         let key = (source.traits.key ?? []).compactMap(fields.map(\.name).firstIndex)
-        self.results[self.query.stages.count] = RecordResult(changesOf: fields, key: key, in: self.environment)
         self.viewInputs[stage.name] = (source, fields)
-        return self.add(stage, of: query)
+        let values = try fields.enumerated().map { index, field throws(QueryError) in
+            try Expression.makeCast(.column(index, field.type), to: Self.recordType(of: field.type))
+        }
+        edge = StreamQuery.Edge(from: .stage(self.query.stages.count))
+        (edge.steps, edge.updates) = ([.project(values)], true)
+        let types = values.map(\.type)
+        var changes = StreamQuery.Stage(
+            name: "\(query.flow)/changes",
+            .pass,
+            edges: [edge],
+            inputTypes: [types],
+            types: types
+        )
+        changes.label = "make records of the changes"
+        let converted = zip(fields, types).map { Field($0.name, $1) }
+        self.results[self.query.stages.count + 1] = RecordResult(changesOf: converted, key: key, in: self.environment)
+        return [self.add(stage, of: query), self.add(changes, of: query)]
+    }
+
+    /// Returns the type in which a record keeps all digits and bytes of a value.
+    private static func recordType(of type: SQLType) -> SQLType {
+        let exact: [SQLType] = [.date, .time, .timestamp, .timestamptz, .interval, .bytea]
+        return type.isNested ? .json : type.scale > 0 || exact.contains(type) ? .text : type
     }
 
     /// Returns a copy of a stage whose edges use the stage and lookup indexes of the whole dataflow.

@@ -211,6 +211,15 @@ struct PlannedStreamQuery: PlannedStream {
         return StreamSources(parts)
     }
 
+    private var deadLetters: ConnectorSettings? {
+        guard let sink = self.lowered.deadLetters, self.draft.view?.rules.contains(.ownsDeadLetters) == true,
+            let path = sink.texts.first,
+            SQLConnector(sink.name, among: self.draft.connectors.listed).traits.resource == .files
+        else { return self.lowered.deadLetters }
+        let folder = (path.hasSuffix("/") ? path : path + "/") + self.draft.name
+        return ConnectorSettings(name: sink.name, arguments: [.string(folder)], options: sink.options)
+    }
+
     func endpoints(result: StreamResult?, overwrites: Bool) -> @Sendable () throws(ConnectorError) -> StreamEndpoints {
         let (lowered, connectors, errors) = (
             self.lowered, self.draft.connectors, QueryErrors(render: self.draft.render)
@@ -218,6 +227,7 @@ struct PlannedStreamQuery: PlannedStream {
         let sinks = zip(self.draft.outputs, self.outputs).map { output, planned in
             (name: output.name, storages: output.fields.map(\.type.storage), destination: planned.destination)
         }
+        let deadLetters = self.deadLetters
         return { () throws(ConnectorError) in
             let open = { (call: ConnectorSettings) throws(ConnectorError) in
                 let replaces = overwrites && SQLConnector(call.name, among: connectors.listed).traits.resource == .files
@@ -239,7 +249,7 @@ struct PlannedStreamQuery: PlannedStream {
                 sink: unused,
                 alerts: unused,
                 late: nil,
-                deadLetters: try lowered.deadLetters.map(open),
+                deadLetters: try deadLetters.map(open),
                 sides: sides
             )
         }

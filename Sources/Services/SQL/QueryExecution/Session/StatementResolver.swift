@@ -91,7 +91,7 @@ final class StatementResolver: StatementComponent, TableResolver {
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
         let described = self.session.statements.snapshots
         scope.viewTable = { [session = self.session, unowned scope] view throws(QueryError) in
-            if let table = scope.tables[view.key.name] ?? session.statements.heldViews?[view.oid] { return table }
+            if let table = scope.tables[view.key.name] ?? session.statements.heldViews?[view.key.name] { return table }
             // A definition needs only the columns.
             if scope.isDefining { return MemoryTable(view.name, view.definition.fields, []) }
             let table =
@@ -100,7 +100,7 @@ final class StatementResolver: StatementComponent, TableResolver {
                         observer.log(.warning, $0)
                     }
                 }
-            session.statements.heldViews?[view.oid] = table
+            session.statements.heldViews?[view.key.name] = table
             return table
         }
         self.scope = scope
@@ -185,7 +185,12 @@ final class StatementResolver: StatementComponent, TableResolver {
         else { return nil }
         do {
             let table = try self.formats.open(files).table
-            _ = try table.splits(for: ScanRequest(columns: []))
+            let paths = Set(try table.splits(for: ScanRequest(columns: [])).map(\.resource)).sorted()
+            if let (first, second) = zip(paths, paths.dropFirst()).first(where: { $1.hasPrefix($0 + ".") }) {
+                self.notify(
+                    "the query reads both '\(first)' and '\(second)', so unlike a view it counts a rotated copy twice"
+                )
+            }
             return FinishedLinesTable(table)
         } catch {
             // A batch query needs at least one file, whereas a followed table may still wait for its first.

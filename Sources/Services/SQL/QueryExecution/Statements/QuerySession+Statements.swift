@@ -32,7 +32,7 @@ struct StatementCache {
     var snapshots: [any Table] = []
 
     /// The rows of each view that the transaction has read, by OID, or nil unless its reads must be repeatable.
-    var heldViews: [Int: any Table]?
+    var heldViews: [String: any Table]?
 }
 
 /// The interface for clients that describe a statement, run it with parameters, and read its rows as columns.

@@ -85,14 +85,21 @@ struct GenerationBuilder: StatementComponent {
     }
 
     /// Writes and plans the script of the view with the given rules.
-    func candidate(with rules: ViewJob.Rules) throws(QueryError) -> Candidate {
+    ///
+    /// A view of an earlier release that has dead letters continues to write them to the folder of its table.
+    func candidate(with rules: ViewJob.Rules, sharesDeadLetters: Bool = false) throws(QueryError) -> Candidate {
         var (job, options) = try self.options()
         job.rules = job.isBatch ? [] : rules
         try self.checkInputs(job)
-        let (head, entropy) = (self.head(job), SystemEntropy())
-        var script =
-            head + String(decoding: self.query.source[self.query.rangeWithHint], as: UTF8.self) + "\n;"
+        let body =
+            String(decoding: self.query.source[self.query.rangeWithHint], as: UTF8.self) + "\n;"
             + (try self.pinnedLines(expands: job.rules.contains(.followsViews) && !options.allowsSkew))
+        job.rules.remove(.ownsDeadLetters)
+        if self.supportsRules, !job.isBatch, !sharesDeadLetters, Self.hasDeadLetters(body) {
+            job.rules.insert(.ownsDeadLetters)
+        }
+        let (head, entropy) = (self.head(job), SystemEntropy())
+        var script = head + body
         let capture =
             job.rules.contains(.readsCapture)
             ? CaptureChoice(for: script, in: self.scope.catalog, self.streamFormats) : nil
@@ -122,6 +129,8 @@ struct GenerationBuilder: StatementComponent {
         if let parts = plan.stream?.capturedParts, !parts.isEmpty { generation.capture = capture?.use(of: parts) }
         return Candidate(generation: generation, plan: plan, warnings: self.warnings(about: plan, options))
     }
+
+    static func hasDeadLetters(_ script: String) -> Bool { script.lowercased().contains("dead_letter") }
 
     func plan(_ script: String) throws(QueryError) -> PlannedView {
         try PlannedView(script, secrets: self.scope.catalog, now: self.context.nowMicroseconds, like: self.request)

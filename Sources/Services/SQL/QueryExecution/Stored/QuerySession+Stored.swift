@@ -36,6 +36,9 @@ package protocol ViewProvider: Sendable {
     /// Returns what the newest checkpoint of a view records about its input, or nil if it cannot be read.
     func input(of view: StoredObject) throws(QueryError) -> ViewInput?
 
+    /// Returns the error with which the job of a view has failed recently, if it has.
+    func failure(of view: StoredObject) throws(QueryError) -> String?
+
     /// Returns why building a view again could correct it, and whether it is unusable or wrong without that.
     func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)?
 

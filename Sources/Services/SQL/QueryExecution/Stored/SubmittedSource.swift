@@ -173,7 +173,12 @@ package struct SubmittedSource {
                     "a dataflow reads a materialized view with (source NAME (stored-table \"\(call.name)\")), without options"
                 default: "read a view with (sql \"SELECT …\") in a dataflow"
                 }
-            throw QueryError("unknown-table", "there is no stored table '\(call.name)'", help: help)
+            let isView = catalog[key]?.kind == .materializedView
+            let message =
+                isView
+                ? "cannot read the materialized view '\(call.name)' in this form"
+                : "there is no stored table '\(call.name)'"
+            throw QueryError("unknown-table", message, help: help)
         }
         if !call.isWritten { try self.checkSource(table, reference) }
         let settings = try StreamFormats(formats: formats, connectors: connectors)

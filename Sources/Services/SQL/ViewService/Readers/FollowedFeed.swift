@@ -11,6 +11,7 @@ final class FollowedFeed: ViewFeed {
     private struct Shared {
         var state = ViewFeedState()
         var wake: (@Sendable () -> Void)?
+        var warnedAt = Duration.zero
     }
 
     private let view: StoredObject
@@ -18,8 +19,11 @@ final class FollowedFeed: ViewFeed {
     private let shared = Mutex(Shared())
 
     /// The interval at which the view's warnings are checked, and the longest wait for a change.
-    private static let warningInterval = Duration.seconds(2)
-    private static let pauseMilliseconds: Int64 = 2_000
+    private static let warningInterval = Duration.seconds(1)
+    private static let pauseMilliseconds: Int64 = 1_000
+
+    /// The time for which a warning outlasts its cause, because a job that keeps failing looks healthy between failures.
+    private static let warningDelay = Duration.seconds(3)
 
     /// Takes over a view that is being followed.
     init(_ view: StoredObject, _ readers: ViewReaders) throws {
@@ -52,7 +56,10 @@ final class FollowedFeed: ViewFeed {
             shared.state.rowError = served.rowError.map {
                 "the materialized view '\(self.view.name)' has failed: \($0)"
             }
-            guard served.rowError == nil else { return shared.wake }
+            guard served.rowError == nil else {
+                shared.state.warning = shared.state.warning ?? shared.state.rowError
+                return shared.wake
+            }
             // An idle view takes checkpoints too.
             if shared.state.number == 0
                 || !served.versions.elementsEqual(shared.state.versions, by: { $0.isSame(as: $1) })
@@ -80,6 +87,10 @@ final class FollowedFeed: ViewFeed {
         } catch {
             warning = error.message
         }
-        self.shared.withLock { $0.state.warning = warning }
+        let now = self.readers.follower.clock.now
+        self.shared.withLock { shared in
+            if warning != nil { shared.warnedAt = now }
+            if warning != nil || now - shared.warnedAt >= Self.warningDelay { shared.state.warning = warning }
+        }
     }
 }

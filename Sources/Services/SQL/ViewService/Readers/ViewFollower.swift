@@ -30,7 +30,7 @@ final class ViewFollower: Sendable {
     private let toNode: JobsLink.Send
 
     /// Whether this is a node's SQL process, and not a worker, which needs its views until its job ends.
-    private let servesClients: Bool
+    let servesClients: Bool
 
     /// The node's count of changes, which is nil while a request for it is outstanding.
     private let changeCount = Mutex<[UInt8]?>([])

@@ -61,7 +61,8 @@ extension ViewReaders {
             return found
         }
         guard known.checkAt <= now else { return known.warnings }
-        let deadline = now + Self.healthCheck.timeout
+        // No client waits for a worker, whose requests take longer.
+        let deadline = now + (self.follower.servesClients ? Self.healthCheck.timeout : Self.healthCheck.interval * 2)
         var sample = self.follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, generations.jobs, [])
         let link = self.follower.link.waiting { clock.now < deadline }
         do { _ = try self.addHealth(to: &sample, of: view, in: catalog, generations, link) } catch {

@@ -106,6 +106,13 @@ extension ViewReaders {
         return sample.hasLostRecords ? ("it has dropped records or lost input", false) : nil
     }
 
+    package func failure(of view: StoredObject) throws(QueryError) -> String? {
+        try self.cluster { link in
+            try view.current.flatMap { try link.generations().jobs[$0.id] }.flatMap { try link.job($0.id) }?
+                .programFailure
+        }
+    }
+
     package func input(of view: StoredObject) throws(QueryError) -> ViewInput? {
         let known = try self.cluster { try $0.generations() }
         let checkpoint = view.current.flatMap { known.jobs[$0.id]?.checkpoint }

@@ -21,6 +21,9 @@ package struct ViewJob: Hashable, Sendable {
         /// The script is that of a capture, which stores the rows of each of its queries.
         package static let isCapture = Rules(rawValue: 16)
 
+        /// Dead letters are written to a folder of this job, so that other views and rebuilds can use the same table.
+        package static let ownsDeadLetters = Rules(rawValue: 32)
+
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 

@@ -3,8 +3,6 @@ package import Columns
 internal import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
-internal import StreamFormats
-internal import StreamQuery
 
 /// The decision which views keep their state and which are rebuilt, when one definition changes.
 ///
@@ -184,20 +182,9 @@ struct DeploymentPlanner: StatementComponent {
     ) throws(QueryError) {
         let server = self.builder.server
         if cause != nil, try !server.views.supportsLayers() { throw .olderNodes }
-        guard !new.generation.options.allowsPartial, let old = view.current, old.isStreaming,
-            let input = try server.views.input(of: view)
-        else { return }
-        // A table that is no longer followed has no splits to compare, so the old plan says what it has lost.
-        let isFollowed = { (table: any Table) in
-            (table as? StreamInputTable)?.streaming.isBounded == false && new.generation.isStreaming
-        }
-        let bounded = Set(
-            new.plan.draft.inputs.filter { !isFollowed($0.table) }.compactMap { $0.reference.tableName?.lowercased() }
-        )
-        guard
-            let loss = new.plan.lostInput(since: input, self.cancellation)
-                ?? (bounded.isEmpty
-                    ? nil : (try? builder.plan(old.script))?.lostInput(since: input, among: bounded, self.cancellation))
+        let check = HistoryCheck(builder: builder, views: server.views)
+        guard !new.generation.options.allowsPartial,
+            let loss = try check.loss(of: view, in: self.base, with: new, in: self.future)
         else { return }
         let subject =
             "cannot build the materialized view '\(view.name)': the new rows would be incomplete, because \(loss)"

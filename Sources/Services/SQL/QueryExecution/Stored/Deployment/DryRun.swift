@@ -61,7 +61,7 @@ final class DryRun: Sendable {
                     name: name,
                     kind: kind,
                     outcome: .rebuilt,
-                    reason: "it is dropped and created again"
+                    reason: "it is dropped and created again, which discards its history"
                 )
             } else if state.entries[index].outcome.rank < outcome.rank {
                 state.entries[index] = entry
@@ -147,6 +147,7 @@ private struct NoViews: ViewProvider {
     func supportsLayers() -> Bool { true }
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
+    func failure(of view: StoredObject) -> String? { nil }
     func repair(of view: StoredObject) -> (reason: String, isRequired: Bool)? { nil }
     func wait(for generation: String, of view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) {}
     func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) {}

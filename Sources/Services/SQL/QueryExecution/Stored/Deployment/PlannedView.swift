@@ -42,22 +42,31 @@ struct PlannedView {
         self.meaning = try ViewMeaning(draft, stream: self.stream, script: bytes, run.streamFormats)
     }
 
-    /// Describes the input that an earlier job has read and that a new job would not find, if that is already certain.
-    func lostInput(since old: ViewInput, among names: Set<String>? = nil, _ cancellation: QueryCancellation) -> String?
-    {
-        guard let sources = try? self.stream?.sources() else { return nil }
+    /// The files and topics that the plan reads, by the names of their sources.
+    func origins(_ formats: StreamFormats) -> [(name: String, origin: [String])] {
+        self.draft.inputs.compactMap { input in
+            (try? formats.identity(of: input.reference)).map {
+                (input.reference.tableName?.lowercased() ?? "", $0.origin)
+            }
+        }
+    }
+
+    /// Describes, for each source, the input that an earlier job has read and that a new job would not find.
+    func losses(since old: ViewInput, _ cancellation: QueryCancellation) -> [String: String] {
+        guard let sources = try? self.stream?.sources() else { return [:] }
         let (now, end) = (SystemWallClock().millisecondsSince1970, ContinuousClock.now + Self.listingTimeout)
-        var input = ViewInput(entries: [:])
+        var losses: [String: String] = [:]
         ConnectorCaller(isCancelled: { .now > end || cancellation.isCancelled }).run {
-            for part in sources.parts
-            where part.source.capabilities.transactions == nil && names?.contains(part.name) != false {
+            for part in sources.parts where part.source.capabilities.transactions == nil {
                 guard let splits = try? (part.source as? any StreamSource)?.discoverSplits() else { continue }
+                var input = ViewInput(entries: [:])
                 for split in splits {
                     input.noteStart(of: sources.title(ofSplit: "\(part.name):\(split.name)"), at: split.position)
                 }
                 input.noteSplitCount(splits.count, of: part.name, at: now)
+                losses[part.name] = input.loss(since: old)
             }
         }
-        return input.loss(since: old)
+        return losses
     }
 }

@@ -21,7 +21,9 @@ struct ViewRevision: StatementComponent {
     func step() throws(QueryError) -> Deployment.Step? {
         // The generation keeps the rules under which it was planned.
         guard let job = ViewJob(script: Array(self.old.script.utf8)),
-            var new = try? self.builder.candidate(with: job.rules),
+            case let shares = !job.rules.contains(.ownsDeadLetters)
+                && GenerationBuilder.hasDeadLetters(self.old.script),
+            var new = try? self.builder.candidate(with: job.rules, sharesDeadLetters: shares),
             self.old.options.refreshMilliseconds == nil || new.generation.options.refreshMilliseconds != nil
                 || (try? self.builder.candidate())?.generation.isStreaming == false
         else { return nil }
