@@ -306,7 +306,8 @@ class Failpoints(harness.WithDirectory):
             self.copy(sink, 300_000, [(3, "parts-delivered"), (2, "parts-delivered"), (1, "")])
             (snapshot,) = catalog.tables["a.tidy"]["snapshots"]
             names = [path.name for path in Path(catalog.tables["a.tidy"]["location"].removeprefix("file://")).glob("*/*")]
-            self.assertEqual([name for name in names if str(snapshot["snapshot-id"]) not in name and not name.endswith(".json")], [])
+            marks = (f"snap-{snapshot['snapshot-id']}-", f"{snapshot['snapshot-id']:016x}"[4:], ".json")
+            self.assertEqual([name for name in names if not any(mark in name for mark in marks)], [])
             self.assertEqual(sum(name.endswith(".parquet") for name in names), int(snapshot["summary"]["added-data-files"]))
 
     def test_a_worker_that_is_lost_before_it_reports_its_commit_does_not_repeat_it(self):

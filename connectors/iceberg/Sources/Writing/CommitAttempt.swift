@@ -5,13 +5,14 @@ internal import ObjectStorage
 /// One attempt to add a snapshot, whose text starts the names of the files that it writes.
 ///
 /// The attempts of a stream that start from the same marker for the same checkpoint have the same group. At most one of
-/// them can commit, so that one may remove the files of the others.
+/// them can commit, so that one may remove the files of the others. The group and the snapshot ID are written in the
+/// form of a UUID, because table buckets refuse manifests with other names.
 struct CommitAttempt: Sendable {
     /// The maximum number of files of one group that are examined.
     private static let fileLimit = 100_000
 
     let snapshotID: Int
-    private let group: String?
+    private let group: UInt64?
 
     init(snapshotID: Int = StagedFiles.randomID()) { (self.snapshotID, self.group) = (snapshotID, nil) }
 
@@ -20,19 +21,38 @@ struct CommitAttempt: Sendable {
         let start = metadata.properties[key] ?? "after \(metadata.currentSnapshotID ?? 0)"
         let last = metadata.properties[SnapshotMarker(streamKey: key).key] ?? ""
         let hash = "\(key) \(checkpoint) \(start) \(last)".utf8.reduce(UInt64(1)) { RowHashes.mix($0, UInt64($1)) }
-        (self.snapshotID, self.group) = (StagedFiles.randomID(), String(hash, radix: 36))
+        (self.snapshotID, self.group) = (StagedFiles.randomID(), hash)
     }
 
     init?(ticket: some StringProtocol) {
-        let fields = ticket.split(separator: "-", maxSplits: 2)
-        guard fields.count >= 2, let id = Int(fields[1]), UInt64(fields[0], radix: 36) != nil else { return nil }
-        (self.snapshotID, self.group) = (id, String(fields[0]))
+        let digits = ticket.prefix(36).filter { $0 != "-" }
+        guard digits.count == 32, let group = UInt64(String(digits.prefix(16)), radix: 16),
+            let id = Int(String(digits.suffix(16)), radix: 16)
+        else { return nil }
+        (self.snapshotID, self.group) = (id, group)
     }
 
     /// The start of each file's name, from which another process can also restore the attempt.
-    var ticket: String { self.group.map { "\($0)-\(self.snapshotID)-" } ?? "" }
+    var ticket: String {
+        guard let group = self.group else { return "" }
+        let id = UInt64(self.snapshotID)
+        return "\(Self.prefix(of: group))\(Self.hex(id >> 48, 4))-\(Self.hex(id, 12))-"
+    }
 
-    func makeName() -> String { self.ticket + .randomUUID() }
+    func makeDataName() -> String { self.ticket + .randomUUID() + ".parquet" }
+
+    func makeManifestName() -> String {
+        self.group == nil ? .randomUUID() + "-m0.avro" : "\(self.ticket)m\(StagedFiles.randomID()).avro"
+    }
+
+    private static func prefix(of group: UInt64) -> String {
+        "\(self.hex(group >> 32, 8))-\(self.hex(group >> 16, 4))-\(self.hex(group, 4))-"
+    }
+
+    /// The last `count` hexadecimal digits of a number.
+    private static func hex(_ number: UInt64, _ count: Int) -> Substring {
+        (String(repeating: "0", count: count) + String(number, radix: 16)).suffix(count)
+    }
 
     /// Removes the files and uploads of the group's failed attempts, if the table shows which attempt has committed.
     func removeFailed(from catalog: any Catalog) throws {
@@ -45,7 +65,7 @@ struct CommitAttempt: Sendable {
             let id = { (name: String) in
                 name.firstRange(of: key).flatMap { Self(ticket: name[$0.upperBound...]) }?.snapshotID
             }
-            let prefix = key + group + "-"
+            let prefix = key + Self.prefix(of: group)
             for object in try store.listAll(prefix: prefix, limit: Self.fileLimit).objects {
                 if let id = id(object.key) { removals.append((id, { store.remove(object.key) })) }
             }

@@ -106,7 +106,7 @@ final class DataWriter {
             try self.closeFile()
         }
         if self.file == nil {
-            let name = self.manifest.attempt.makeName() + ".parquet"
+            let name = self.manifest.attempt.makeDataName()
             do { try self.objects.open(self.folderKey + name) } catch { throw QueryError(error) }
             let encoder = try ParquetEncoder(fields: self.schema.columns.map(\.field), options: self.options)
             self.file = OpenFile(name: name, partition: partition, encoder: encoder, start: self.byteCount)

@@ -42,7 +42,7 @@ struct ManifestWriter {
             declaring: schema,
             metadata: header
         )
-        let path = "\(metadata.folder("metadata"))/\(self.attempt.makeName())-m0.avro"
+        let path = "\(metadata.folder("metadata"))/\(self.attempt.makeManifestName())"
         try self.table.files.put(bytes, at: path)
         var manifest = AvroRecord()
         for field in AvroField.counts + [.manifestContent] { manifest[field] = .int64(0) }
