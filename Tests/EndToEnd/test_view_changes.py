@@ -377,6 +377,15 @@ class Looking(OnOneNode):
 
         self.assertEqual(rows, ["7"])
 
+    def test_a_binary_copy_has_the_scale_that_the_catalog_reports(self):
+        self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT 5 / 2.0 AS n")
+        scale = self.sql.value(f"SELECT numeric_scale FROM information_schema.columns WHERE table_schema = '{self.schema}'")
+
+        copied = self.sql.run("COPY m TO STDOUT (FORMAT binary)").copied
+
+        # The value follows the header, the number of fields, its length, and its numbers of digits, weight and sign.
+        self.assertEqual((int.from_bytes(copied[31:33]), int(scale)), (20, 20))
+
     def test_the_table_of_views_needs_no_schema(self):
         self.assertEqual(self.sql.query("SELECT count(*) FROM views"), self.sql.query("SELECT count(*) FROM weir.views"))
 

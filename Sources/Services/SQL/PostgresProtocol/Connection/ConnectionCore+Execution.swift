@@ -237,7 +237,8 @@ extension ConnectionCore {
         }
         let isBinary = options.format == .binary
         var layout = RowLayout(options)
-        let formats = ValueFormats(isBinary: isBinary)
+        var formats = ValueFormats(isBinary: isBinary)
+        formats.padsDecimals = isBinary
         self.output.message("H") { body in
             body.append(byte: isBinary ? 1 : 0)
             body.append(bigEndian: Int16(names.count))
@@ -292,7 +293,8 @@ extension ConnectionCore {
         _ columns: [ResultColumn],
         _ formats: ValueFormats
     ) throws(QueryError) -> [Column] {
-        let encoder = self.settings.encoder
+        var encoder = self.settings.encoder
+        encoder.padsDecimals = formats.padsDecimals
         return try columns.indices.map { index throws(QueryError) in
             try encoder.encode(batch.columns[index], as: columns[index], isBinary: formats.isBinary(index))
         }

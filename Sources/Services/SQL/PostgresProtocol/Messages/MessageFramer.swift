@@ -105,6 +105,11 @@ struct FieldReader {
 struct ValueFormats {
     private var codes: [Int16] = []
 
+    /// Whether decimals have all places of their type.
+    ///
+    /// A binary `COPY` describes no types, so DuckDB scales its digits as `pg_attribute` says.
+    var padsDecimals = false
+
     init(isBinary: Bool = false) { if isBinary { self.codes = [1] } }
 
     init(reading reader: inout FieldReader) throws(QueryError) {

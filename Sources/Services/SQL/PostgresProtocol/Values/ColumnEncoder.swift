@@ -23,6 +23,7 @@ package struct ResultColumn {
 struct ColumnEncoder {
     var time = TimeContext(nil)
     var usesISOIntervals = false
+    var padsDecimals = false
 
     /// The day 2000-01-01, from which the binary formats count.
     static let epochDays: Int64 = 10_957
@@ -53,7 +54,7 @@ struct ColumnEncoder {
         case .double:
             let doubles = values.doubles
             return try Self.map(values) { $1.append(float: doubles[$0]) }
-        case .decimal where column.isTrimmed: return values.trimmedText(column.type)
+        case .decimal where column.isTrimmed && !self.padsDecimals: return values.trimmedText(column.type)
         case .timestamptz where self.time.zone != nil && values.count > 0:
             return try self.time.format(values, isJSON: false)
         case .interval where self.usesISOIntervals:
