@@ -90,6 +90,8 @@ class Captures(WithDatabase):
         self.until(lambda: "is taking a new snapshot" in self.read("m"), "reads warn")
         self.assertIn("is taking a new snapshot", self.status("m", "error"))
         writer.run("COMMIT")
+        self.until(lambda: not self.status("m", "error"), "the warning ends")
+        self.assertRegex(self.read("m"), "^11")
         self.becomes("m", "11")
 
     def drop_slots(self, statement):
@@ -129,6 +131,15 @@ class Captures(WithDatabase):
 
         self.server.sql("UPDATE a SET v = 11")
         self.becomes("v", "11")
+
+    def test_the_slot_is_dropped_together_with_the_secret(self):
+        self.sql.run(f"CREATE SECRET {self.schema} AS '{self.server.url()}'")
+        self.sql.run(f"CREATE TABLE c WITH (connector = 'postgres-cdc', url = SECRET {self.schema}, table_name = 'a')")
+        self.view("m", "SELECT sum(v) FROM c")
+
+        self.sql.run(f"DROP SECRET {self.schema} CASCADE")
+
+        self.until(lambda: not self.slots(), "the slot is dropped")
 
     def test_a_rebuild_takes_a_new_snapshot(self):
         self.view("m", "SELECT sum(v) FROM a")

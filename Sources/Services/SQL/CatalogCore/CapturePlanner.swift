@@ -90,6 +90,7 @@ package struct CapturePlanner {
             pending.snapshots =
                 self.isAwaited
                 ? (0, now) : (object.failure != nil || now - at < Self.calmMilliseconds ? count + 1 : 1, now)
+            pending.isRepair = object.current?.snapshotCause != nil
             object.pending = pending
             object.current?.snapshots = pending.snapshots
         }
@@ -125,6 +126,12 @@ extension Generation {
     package fileprivate(set) var snapshotCause: String? {
         get { self.notes["snapshot-cause"] }
         set { self.notes["snapshot-cause"] = newValue }
+    }
+
+    /// Whether this generation of a capture replaces one that has missed changes.
+    package fileprivate(set) var isRepair: Bool {
+        get { self.notes["repair"] != nil }
+        set { self.notes["repair"] = newValue ? "" : nil }
     }
 
     /// The number of recent snapshots, and the time of the last one.

@@ -141,6 +141,11 @@ final class ViewManifests: Sendable {
                 )
             )
         }
+        if let capture = catalog?.capture(of: generation)?.current, capture.isRepair, let checkpoint,
+            checkpoint.changedAt < capture.createdAt
+        {
+            warnings.append(HealthWarning(.stale, .warning, "it is applying a new snapshot of the database"))
+        }
         if generation.isOutdated, view.replacement == nil {
             let cause = view.failure.map { ": \($0.message)" } ?? ""
             let text =

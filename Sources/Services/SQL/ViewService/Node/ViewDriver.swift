@@ -103,7 +103,9 @@ final class ViewDriver {
             // Any node may have become the leader by the time that a generation is retired.
             if self.secrets.count > 2 * JobCatalog.jobsLimit { self.secrets = [:] }
             for generation in catalog.materializedViews.flatMap(\.liveGenerations) where generation.isStreaming {
-                self.secrets[generation.id] = catalog.secretParameters(for: Array(generation.script.utf8))
+                // A capture outlives the statement that drops its secret.
+                self.secrets[generation.id, default: [:]]
+                    .merge(catalog.secretParameters(for: Array(generation.script.utf8))) { $1 }
             }
         }
         self.known = (version, catalog)

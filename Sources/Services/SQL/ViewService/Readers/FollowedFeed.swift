@@ -12,6 +12,7 @@ final class FollowedFeed: ViewFeed {
         var state = ViewFeedState()
         var wake: (@Sendable () -> Void)?
         var warnedAt = Duration.zero
+        var generation: String?
     }
 
     private let view: StoredObject
@@ -60,8 +61,8 @@ final class FollowedFeed: ViewFeed {
                 shared.state.warning = shared.state.warning ?? shared.state.rowError
                 return shared.wake
             }
-            // An idle view takes checkpoints too.
-            if shared.state.number == 0
+            // An idle view takes checkpoints too, whereas readers must acknowledge a new generation even if it is empty.
+            if exchange(&shared.generation, with: served.generation) != served.generation
                 || !served.versions.elementsEqual(shared.state.versions, by: { $0.isSame(as: $1) })
             {
                 (shared.state.versions, shared.state.number) = (served.versions, shared.state.number + 1)
