@@ -132,6 +132,22 @@ class Captures(WithDatabase):
         self.server.sql("UPDATE a SET v = 11")
         self.becomes("v", "11")
 
+    def test_a_transaction_of_many_tables_is_never_half_visible(self):
+        for name in "cdef":
+            self.server.sql(f"CREATE TABLE {name} (LIKE a INCLUDING ALL); INSERT INTO {name} TABLE a")
+            self.declare(name)
+        rows = " UNION ALL ".join(f"SELECT v FROM {name}" for name in "abcdef")
+        for number in range(4):
+            self.sql.run(f"CREATE MATERIALIZED VIEW m{number} WITH (freshness = '100 ms') AS SELECT min(v), max(v) FROM ({rows})")
+        writer = self.enterContext(pgwire.Connection(self.server.port, user="postgres", database="postgres"))
+
+        seen = set()
+        while len(seen) < 40:
+            writer.run("".join(f"UPDATE {name} SET v = v + 1;" for name in "abcdef") + "SELECT pg_sleep(0.03)")
+            seen.update(self.sql.query(" UNION ".join(f"FROM m{number}" for number in range(4))))
+
+        self.assertEqual([row for row in seen if row[0] != row[1]], [])
+
     def test_the_slot_is_dropped_together_with_the_secret(self):
         self.sql.run(f"CREATE SECRET {self.schema} AS '{self.server.url()}'")
         self.sql.run(f"CREATE TABLE c WITH (connector = 'postgres-cdc', url = SECRET {self.schema}, table_name = 'a')")

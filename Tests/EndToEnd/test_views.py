@@ -217,8 +217,8 @@ class LongViews(WithViews):
         for pid in nodes.workers_of(self.nodes):
             os.kill(pid, signal.SIGKILL)
         self.until(lambda: not self.rows("TABLE live"), "the view fails")
-        job = self.status("live", "job")
-        self.until(lambda: self.job(job)["runs"] > 1, "the job is tried again")
+        job = next(line.split()[0] for line in self.weir("jobs").stdout.splitlines() if "weir.capture_" in line)
+        self.until(lambda: self.job(job)["runs"] > 1, "the capture is tried again")
         self.refuses("TABLE live", "55000", "not permitted to log in")
         server.sql("ALTER ROLE trusted LOGIN; INSERT INTO t VALUES (2)")
         self.until(lambda: self.rows("TABLE live") == [("3",)], "the view recovers")

@@ -147,6 +147,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 intake: self.inputs[index]?.makeIntake(stage: stage.name, deadLetters: outputs.deadLetters),
                 write: try self.makeWriter(of: index, outputs),
                 flushesOnTicks: !self.resources.hasCheckpoints,
+                reachBarrier: self.agreement(of: stage),
                 errors: self.errors
             )
         }
@@ -185,6 +186,13 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             )
         }
         return try StreamOperators.make(stage, context)
+    }
+
+    /// Returns the function by which a stage advances to the same time or transaction as the others of its kind.
+    private func agreement(of stage: StreamQuery.Stage) -> ((Int64) -> Void)? {
+        if case .lifespan = stage.operation { return self.clock.microseconds.reach }
+        guard self.viewInput(of: stage)?.source.part != nil else { return nil }
+        return self.captured.reach
     }
 
     private func viewInput(of stage: StreamQuery.Stage) -> (source: ViewSource, fields: [Field])? {

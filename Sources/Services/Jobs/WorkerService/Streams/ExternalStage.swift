@@ -2,9 +2,13 @@ internal import Counters
 internal import Engine
 internal import Storage
 
-/// An external operator whose watermark may follow the clock, in which case it is never idle.
+/// An external operator that may have output without having had input.
 package protocol ClockedOperator {
+    /// Whether the watermark follows the clock, in which case the operator is never idle.
     var followsClock: Bool { get }
+
+    /// The function that is called before the operator is flushed for a checkpoint, which then happens at every one.
+    var reachBarrier: ((Int64) -> Void)? { get }
 }
 
 /// An external operator together with the consumers of its output.
@@ -14,6 +18,8 @@ struct ExternalStage: StageOperator {
     private let operation: any ExternalOperator
     private let output: BranchOutput
     private let followsClock: Bool
+    private let reachBarrier: ((Int64) -> Void)?
+    private var lastBarrier: Int64?
     /// Whether the stage only writes to sinks, which must never see a partial update.
     private let isSink: Bool
     /// The records emitted to edges that apply a function, or nil if there are no such edges.
@@ -39,7 +45,8 @@ struct ExternalStage: StageOperator {
 
     init(_ operation: any ExternalOperator, outputs: [any KeyedOutput], emitted: EmittedRecords?) {
         self.operation = operation
-        self.followsClock = (operation as? any ClockedOperator)?.followsClock ?? false
+        let clocked = operation as? any ClockedOperator
+        (self.followsClock, self.reachBarrier) = (clocked?.followsClock ?? false, clocked?.reachBarrier)
         self.output = BranchOutput(outputs)
         self.emitted = emitted
         self.isSink = outputs.isEmpty
@@ -120,7 +127,11 @@ struct ExternalStage: StageOperator {
         (self.isBusy, self.needsFlush) = (true, true)
     }
 
-    mutating func startFlush() throws(EngineError) -> Bool {
+    mutating func startFlush(before checkpoint: Int64?) throws(EngineError) -> Bool {
+        if let reachBarrier, let checkpoint, exchange(&self.lastBarrier, with: checkpoint) != checkpoint {
+            reachBarrier(checkpoint)
+            self.needsFlush = true
+        }
         guard self.needsFlush else { return false }
         try self.operation.flush()
         (self.isBusy, self.needsFlush) = (true, false)

@@ -25,10 +25,10 @@ protocol StageOperator: ~Copyable {
     /// Performs some work, and returns false if none is left.
     mutating func step() throws(EngineError) -> Bool
 
-    /// Starts flushing the stage's buffered output, before a barrier or the end of the output.
+    /// Starts flushing the stage's buffered output, before the barrier of a checkpoint or the end of the output.
     ///
     /// Returns false if there is none. Otherwise `step` must be called until it returns false.
-    mutating func startFlush() throws(EngineError) -> Bool
+    mutating func startFlush(before checkpoint: Int64?) throws(EngineError) -> Bool
 
     /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
@@ -57,7 +57,7 @@ protocol StageOperator: ~Copyable {
 }
 
 extension StageOperator where Self: ~Copyable {
-    func startFlush() -> Bool { false }
+    func startFlush(before checkpoint: Int64?) -> Bool { false }
 }
 
 extension WindowStage: StageOperator {

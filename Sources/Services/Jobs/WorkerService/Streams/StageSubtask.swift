@@ -156,7 +156,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         _ inFlight: InFlightElements? = nil,
         merged: Int = 0
     ) throws(EngineError) -> SubtaskStep {
-        if try self.stage.startFlush() { return .progressed }
+        if try self.stage.startFlush(before: checkpoint) { return .progressed }
         guard try self.write(), try self.outlets.flush() else { return .waiting }
         self.next?.barrier(checkpoint)
         let outputs = try self.outlets.endEpoch(checkpoint)
@@ -178,7 +178,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
 
     private func end() throws(EngineError) -> SubtaskStep {
         guard self.hasSentEnd else {
-            if try self.stage.startFlush() { return .progressed }
+            if try self.stage.startFlush(before: nil) { return .progressed }
             self.next?.end()
             self.hasSentEnd = true
             return .progressed

@@ -2,17 +2,20 @@ internal import Synchronization
 
 /// A value on which several operators of one process agree at each barrier.
 final class BarrierValue<Value: Sendable>: Sendable {
-    private let state = Mutex<(round: Int, value: Value?)>((0, nil))
+    private let state = Mutex<(checkpoint: Int64, value: Value?)>((.min, nil))
 
-    /// The round with which a new operator starts.
-    var round: Int { self.state.withLock { $0.round } }
+    /// Discards the value if no operator has reached this barrier before.
+    ///
+    /// An operator that is still at an earlier barrier receives the later value, because its checkpoint was abandoned.
+    func reach(_ checkpoint: Int64) {
+        self.state.withLock { if checkpoint > $0.checkpoint { $0 = (checkpoint, nil) } }
+    }
 
-    /// Returns the value of the barrier after the given round, which the first operator to reach that barrier makes.
-    func value(after round: inout Int, make: () -> Value) -> Value {
+    /// Returns the value of the newest barrier, which the first operator to ask for it makes.
+    func value(make: () -> Value) -> Value {
         self.state.withLock { state in
-            let value = state.value.flatMap { state.round > round ? $0 : nil } ?? make()
-            state = (max(state.round, round + 1), value)
-            round = state.round
+            let value = state.value ?? make()
+            state.value = value
             return value
         }
     }

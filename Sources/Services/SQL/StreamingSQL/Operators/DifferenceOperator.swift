@@ -33,7 +33,6 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
 
     /// The checkpoint of a capture to which all of its readers in this stream advance at a barrier.
     private let agreed: BarrierValue<ViewFeedState>
-    private var round: Int
 
     /// The rows, or nil in the subtasks that only pass on the watermark.
     private var rows: StoredRows?
@@ -57,7 +56,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     ) throws(QueryError) {
         let stored = wanted.sorted { $0.name < $1.name }
         (self.source, self.stored, self.output) = (source, stored, wanted.compactMap(stored.firstIndex))
-        (self.waitsForReplacement, self.failures, self.agreed, self.round) = (isInView, failures, agreed, agreed.round)
+        (self.waitsForReplacement, self.failures, self.agreed) = (isInView, failures, agreed)
         guard context.ownsSingleKey else { return }
         let key = (source.part?.key ?? source.traits.key ?? []).compactMap(stored.map(\.name).firstIndex)
         self.rows = StoredRows(context, spillDirectory: spillDirectory)
@@ -78,7 +77,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
         self.isFlushing = true
         guard let feed = self.source.feed else { return }
         if self.source.part != nil {
-            if self.rows != nil { try self.follow(self.agreed.value(after: &self.round) { feed.state }) }
+            if self.rows != nil { try self.follow(self.agreed.value { feed.state }) }
         } else if self.number == 0 {
             // A new stream would otherwise take the view to be empty.
             try self.follow(feed.state)

@@ -27,7 +27,6 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
     private let fields: [Field]
     private let bound: Evaluator
     private let clock: BarrierClock
-    private var round: Int
 
     /// The rows, or nil in the subtasks that receive none.
     private var rows: StoredRows?
@@ -49,7 +48,7 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
         spillDirectory: String
     ) throws(QueryError) {
         (self.step, self.fields, self.clock) = (step, types.map { Field("", $0) }, clock)
-        (self.bound, self.round) = (try Evaluator([step.bound]), clock.microseconds.round)
+        self.bound = try Evaluator([step.bound])
         guard context.ownsSingleKey else { return }
         self.rows = StoredRows(context, spillDirectory: spillDirectory)
         try self.rows?.start(try ViewLayout(types.map(\.storage), key: [step.column]))
@@ -94,7 +93,7 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
     func flush() throws(QueryError) {
         guard self.rows != nil else { return }
         try self.rows?.commit()
-        let now = self.clock.microseconds.value(after: &self.round) { SystemWallClock().millisecondsSince1970 * 1_000 }
+        let now = self.clock.microseconds.value { SystemWallClock().millisecondsSince1970 * 1_000 }
         let old = exchange(&self.threshold, with: try self.threshold(at: now))
         guard self.threshold > self.nextValue, let snapshot = self.rows?.snapshot else { return }
         let table = ViewTable("", self.fields, snapshot)

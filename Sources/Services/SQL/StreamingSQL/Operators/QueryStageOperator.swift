@@ -32,6 +32,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     private let name: String
     private let readsClock: Bool
     let followsClock: Bool
+    let reachBarrier: ((Int64) -> Void)?
     private let operation: any StreamOperator
     private let holders: MemoryHolders
     private let ports: [Port]
@@ -67,6 +68,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         intake: RecordIntake?,
         write: ((ChangeBatch) throws(QueryError) -> Void)?,
         flushesOnTicks: Bool,
+        reachBarrier: ((Int64) -> Void)?,
         errors: QueryErrors
     ) {
         self.name = stage.name
@@ -78,7 +80,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.failures = failures
         self.intake = intake
         self.write = write
-        self.flushesOnTicks = flushesOnTicks
+        (self.flushesOnTicks, self.reachBarrier) = (flushesOnTicks, reachBarrier)
         self.errors = errors
     }
 
