@@ -419,7 +419,7 @@ let runtime: [Target] = [
         "Runtime/SQLProcess",
         [
             "CatalogCore", "ClusterCore", "ClusterService", "Columns", "CoreTypes", "Credentials", "DataService",
-            "Environment", "JobExecution", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
+            "Environment", "JobExecution", "JobManagement", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
             "SQLServer", "SecureChannels", "StreamingSQL", "ViewService", "WireFormat",
         ],
         isCold: true
@@ -523,7 +523,7 @@ let connectors: [Target] =
     connector(
         "files",
         "FilesConnector",
-        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform"],
+        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform", "WireFormat"],
         testKit: ["SeedKit"]
     )
     + connector("stdout", "StdoutConnector")
@@ -794,9 +794,19 @@ let testTargets: [Target] = [
 
 /// Returns a libFuzzer target, which has no `main`.
 ///
-/// Only `scripts/fuzz` sets the variable that enables these targets.
+/// Only `scripts/fuzz` sets the variable that makes it a program. Otherwise it is a library that is compiled with the
+/// tests, so that a change of a parser's interface cannot break it unnoticed.
 func fuzz(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
-    .executableTarget(
+    guard Context.environment["WEIR_FUZZ"] != nil else {
+        let path = "Fuzz/\(folder)/Sources"
+        return .target(
+            name: "Fuzz\(folder)",
+            dependencies: dependencies,
+            path: path,
+            swiftSettings: strict + [unoptimised]
+        )
+    }
+    return .executableTarget(
         name: "Fuzz\(folder)",
         dependencies: dependencies,
         path: "Fuzz/\(folder)/Sources",
@@ -805,52 +815,50 @@ func fuzz(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     )
 }
 
-let fuzzTargets: [Target] =
-    Context.environment["WEIR_FUZZ"] == nil
-    ? []
-    : [
-        fuzz("Program", ["FluentSyntax"]),
-        fuzz("JSON", ["Columns", "Engine"]),
-        fuzz("CSV", ["Engine", "JobPlan"]),
-        fuzz("Value", ["Engine"]),
-        fuzz("TimeZone", ["Calendars"]),
-        fuzz("Rows", ["Engine", "EngineTestKit", "WireFormat", "ConnectorKit", "Storage"]),
-        fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),
-        fuzz("ClusterMessages", ["ClusterMessages"]),
-        fuzz("Credentials", ["Credentials", "CoreTypes"]),
-        fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
-        fuzz("BucketRecords", ["FilesConnector"]),
-        fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
-        fuzz("ColumnBatch", ["Columns"]),
-        fuzz("ViewRuns", ["Columns", "JobsCore", "QueryExecution", "ViewSnapshots"]),
-        fuzz("Nested", ["Columns"]),
-        fuzz("Avro", ["Columns", "RecordCodecs"]),
-        fuzz("Protobuf", ["Columns", "RecordCodecs"]),
-        fuzz("Iceberg", ["Columns", "IcebergConnector", "ObjectStorage", "Parquet", "RecordCodecs", "WireFormat"]),
-        fuzz("Parquet", ["Columns", "Parquet"]),
-        fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
-        fuzz(
-            "Debezium",
-            ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
-        ),
-        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
-        fuzz("SQLJob", ["QueryExecution"]),
-        fuzz("SQLRequest", ["QueryExecution", "SQLProcess"]),
-        fuzz("RowState", ["RowState"]),
-        fuzz("Catalog", ["CatalogCore"]),
-        fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
-        fuzz("PostgresProtocol", ["Columns", "Expressions", "PostgresProtocol", "SQLBinder"]),
-        fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
-        fuzz("URL", ["HTTPCore"]),
-        fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
-        fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
-        fuzz("Jobs", ["JobsCore", "ClusterCore", "CoreTypes"]),
-        fuzz("Eventual", ["EventualCore", "EventualService"]),
-        fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
-        fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
-        fuzz("Backups", ["APIClient", "BackupCore"]),
-        fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
-    ]
+let fuzzTargets: [Target] = [
+    fuzz("Program", ["FluentSyntax"]),
+    fuzz("JSON", ["Columns", "Engine"]),
+    fuzz("CSV", ["Engine", "JobPlan"]),
+    fuzz("Value", ["Engine"]),
+    fuzz("TimeZone", ["Calendars"]),
+    fuzz("Rows", ["Engine", "EngineTestKit", "WireFormat", "ConnectorKit", "Storage"]),
+    fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),
+    fuzz("ClusterMessages", ["ClusterMessages"]),
+    fuzz("Credentials", ["Credentials", "CoreTypes"]),
+    fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
+    fuzz("NodeFiles", ["FilesConnector", "ConnectorKit"]),
+    fuzz("BucketRecords", ["FilesConnector"]),
+    fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
+    fuzz("ColumnBatch", ["Columns"]),
+    fuzz("ViewRuns", ["Columns", "JobsCore", "QueryExecution", "ViewSnapshots"]),
+    fuzz("Nested", ["Columns"]),
+    fuzz("Avro", ["Columns", "RecordCodecs"]),
+    fuzz("Protobuf", ["Columns", "RecordCodecs"]),
+    fuzz("Iceberg", ["Columns", "IcebergConnector", "ObjectStorage", "Parquet", "RecordCodecs", "WireFormat"]),
+    fuzz("Parquet", ["Columns", "Parquet"]),
+    fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
+    fuzz(
+        "Debezium",
+        ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
+    ),
+    fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
+    fuzz("SQLJob", ["QueryExecution"]),
+    fuzz("SQLRequest", ["QueryExecution", "SQLProcess"]),
+    fuzz("RowState", ["RowState"]),
+    fuzz("Catalog", ["CatalogCore"]),
+    fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
+    fuzz("PostgresProtocol", ["Columns", "Expressions", "PostgresProtocol", "SQLBinder"]),
+    fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
+    fuzz("URL", ["HTTPCore"]),
+    fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
+    fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
+    fuzz("Jobs", ["JobsCore", "ClusterCore", "CoreTypes"]),
+    fuzz("Eventual", ["EventualCore", "EventualService"]),
+    fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
+    fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
+    fuzz("Backups", ["APIClient", "BackupCore"]),
+    fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
+]
 
 let allTargets: [Target] =
     cLibraries + base + language + io + engine + query + formats + consensus + cluster + services + runtime + programs

@@ -1,10 +1,14 @@
 """`Idempotency-Key` on every route that takes it."""
 import concurrent.futures
+import http.server
 import json
+import subprocess
+import threading
 
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 TALLY = """(define-distributed-actor tally :placement 'keyed :state 0
   (receive ((pay order) (become (+ state (get order :n))))
@@ -44,6 +48,29 @@ class IdempotencyKeys(harness.WithCluster):
         other = self.send(method, path, template % DIFFERENT, node=1)
         self.assertLess(max(first.status, retry.status), 300, retry.text)
         self.assertEqual((retry.json, other.status), (first.json, 422))
+
+    def test_the_command_repeats_a_submission_whose_outcome_is_unknown(self):
+        node, faults = self.nodes[0], ["timeout", "lost"]
+
+        class Proxy(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                status, body = node.request("POST", self.path, self.rfile.read(int(self.headers["Content-Length"])),
+                                            {name: value for name, value in self.headers.items() if name.lower() != "host"})
+                fault = faults.pop() if faults else None
+                if fault != "lost":
+                    self.send_response_only(504 if fault else status)
+                    self.send_header("Content-Length", str(len(body)))
+                    self.end_headers()
+                    self.wfile.write(body)
+
+        with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+            threading.Thread(target=proxy.serve_forever, daemon=True).start()
+            command = [harness.WEIR, "submit", self.write("once.fl", "(println 1)"), "--server", f"127.0.0.1:{proxy.server_port}"]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS)
+            proxy.shutdown()
+
+        self.assertEqual((done.returncode, faults), (0, []), done.stderr)
+        self.assertEqual([job["id"] for job in self.get("/v1/jobs") if job["program"].endswith("once.fl")], done.stdout.split())
 
     def test_an_entry_is_set_once(self):
         self.check_retries("PUT", "/v1/maps/m/entry")

@@ -418,16 +418,15 @@ class Cluster(WithCluster):
         self.assertEqual(status, 422)
         self.assertIn("wrong.sql:1:8: error[unknown-column]", json.dumps(problem))
 
-    def test_an_input_must_be_the_same_on_all_nodes(self):
+    def test_one_path_must_be_the_same_file_on_all_nodes(self):
         text = "SELECT n FROM 'own.csv'"
         self.write("1/own.csv", "n\n1\n")
-        self.assertEqual(self.post(source=text)[0], 409)
         self.write("2/own.csv", "n\n1\n")
         self.write("3/own.csv", "n\n2\n")
 
         done = self.weir("submit", self.write("own.sql", text), "--wait", check=False)
 
-        self.assertIn("differ from those on node", done.stdout)
+        self.assertIn("different files under the same path", done.stdout)
 
     def test_a_query_cannot_read_the_files_of_a_node(self):
         # A node guards only its own directory, and any of them may run the query.

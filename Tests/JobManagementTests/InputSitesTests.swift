@@ -1,36 +1,21 @@
 import CoreTypes
 import Testing
 
-@testable import JobExecution
 @testable import JobManagement
 
 @Suite struct InputSitesTests {
-    private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }
+    @Test func `a site is unavailable only if none of its nodes is present`() {
+        let sites = InputSites(lines: ["a ticket", "weir-sites 1 2,3"], released: [[ReplicaID(node: 4)]])
 
-    @Test func `a run waits for one node of each site of the previous run`() {
-        let sites = InputSites(known: [[Self.nodes[0], Self.nodes[1]], [Self.nodes[2]]])
-
-        #expect(!sites.isComplete(among: [Self.nodes[0]]))
-        #expect(sites.want == "is waiting for node 3: some of its input is stored only there")
-        #expect(sites.isComplete(among: [Self.nodes[1], ReplicaID(node: 3, incarnation: 1)]))
-        #expect(sites.want == nil)
+        #expect(sites.unavailable(present: [1, 3]) == [4])
+        #expect(sites.unavailable(present: [1, 4]) == [2, 3])
     }
 
-    @Test func `the log gets each site once, in order`() {
-        let sites = InputSites(known: [])
+    @Test func `only new sites are recorded`() {
+        var sites = InputSites(lines: ["weir-sites 1"])
 
-        sites.add([[Self.nodes[2]], [Self.nodes[1], Self.nodes[0]]])
-        sites.add([[Self.nodes[2]]])
+        let lines = [sites.add([[1], [3, 2]]), sites.add([[2, 3]])]
 
-        #expect(sites.isComplete(among: []) && sites.want == nil)
-        #expect(sites.all == [[Self.nodes[0], Self.nodes[1]], [Self.nodes[2]]])
-    }
-
-    @Test func `the sites of the previous run stay in the log together with the new ones`() {
-        let sites = InputSites(known: [[Self.nodes[2]]])
-
-        sites.add([[Self.nodes[0]]])
-
-        #expect(sites.all == [[Self.nodes[0]], [Self.nodes[2]]])
+        #expect(lines == ["weir-sites 2,3", nil])
     }
 }

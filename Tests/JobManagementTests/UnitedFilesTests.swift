@@ -26,7 +26,7 @@ import Testing
         let plan = SitePlan(input.sites, workerCount: 3, readerCount: 3)
 
         #expect(input.splits.count == 3 && input.doubts.isEmpty)
-        #expect(plan.nodes == Self.nodes && plan.places == [nil] && plan.neededCount == 1)
+        #expect(plan.nodes == Self.nodes && plan.places == [nil])
     }
 
     @Test func `files that only some nodes have are read once, on those nodes`() {
@@ -52,9 +52,9 @@ import Testing
     }
 
     @Test func `part files in one directory are from different runs unless all nodes have them`() {
-        let parts = [("/out/part-0", Int64(2)), ("/out/part-1", 2)]
+        let parts = [("/out/part-00000", Int64(2)), ("/out/part-00001", 2)]
         let same = UnitedFiles([
-            Self.list(0, files: parts + [("/own", 1)]), Self.list(1, files: parts + [("/other/part-0", 1)]),
+            Self.list(0, files: parts + [("/own", 1)]), Self.list(1, files: parts + [("/other/part-00000", 1)]),
         ])
         var divided = UnitedFiles([Self.list(0, files: parts), Self.list(1, files: Array(parts.prefix(1)))])
 
@@ -72,11 +72,11 @@ import Testing
         #expect(input.splits.count == 2 && input.doubts.isEmpty)
     }
 
-    @Test func `a few workers are placed to cover all input, or are reported as too few`() {
+    @Test func `a few workers are placed to cover as much input as possible`() {
         let sites: [Set<ReplicaID>] = [[Self.nodes[0]], [Self.nodes[1], Self.nodes[2]], [Self.nodes[2]]]
 
         #expect(SitePlan(sites, workerCount: 2, readerCount: 2).nodes == [Self.nodes[2], Self.nodes[0]])
-        #expect(SitePlan(sites, workerCount: 1, readerCount: 1).neededCount == 2)
+        #expect(SitePlan(sites, workerCount: 1, readerCount: 1).nodes == [Self.nodes[2]])
         let again = SitePlan(
             [Set(Self.nodes)],
             workerCount: 4,

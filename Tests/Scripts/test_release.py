@@ -38,4 +38,4 @@ class Changelog(unittest.TestCase):
         version = re.findall(r'static let current = "(.*)"', (ROOT / "Sources/Program/CommandLineTool/RootCommand.swift").read_text())
         previous = re.findall(r"(?m)^RELEASED_COMMIT := (\S+)", (ROOT / "Makefile").read_text())
 
-        self.assertEqual(re.findall(r"(?m)^## `?([\w.]+)", (ROOT / "CHANGELOG.md").read_text())[:2], version + previous)
+        self.assertEqual(re.findall(r"(?m)^## (?:.*\()?`?([\w.]+)", (ROOT / "CHANGELOG.md").read_text())[:2], version + previous)

@@ -54,7 +54,7 @@ struct StreamOptions {
 
     /// The options that any connector ignores on one side, unless it declares them.
     private static let oneSided = (
-        sources: ["from", "group", "pattern", "recursive"],
+        sources: ["from", "group", "pattern", "recursive", "per_node", "allow_partial"],
         sinks: ["exactly_once", "headers", "overwrite", "durable", "directories", "partition_by", "roll_after"]
     )
 

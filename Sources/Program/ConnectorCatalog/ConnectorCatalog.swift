@@ -47,6 +47,7 @@ package struct ConnectorCatalog: ListingResolver {
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats, stores: stores, defaults: defaults),
+            FileServiceProvider { NodeFileService() },
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             IcebergConnector(context, stores: stores),

@@ -36,7 +36,10 @@ struct NodeProgramRunner: ProgramRunner {
     }
 
     func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles {
-        self.runtime.files(of: self.data.addingSecrets(to: submission), isWanted: isWanted)
+        self.runtime.readingFiles(through: JobsLink(self.node), for: .check).files(
+            of: self.data.addingSecrets(to: submission),
+            isWanted: isWanted
+        )
     }
 
     func prepare(
@@ -80,7 +83,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.parameters = submission.runParameters
         options.settings = submission.settings
         options.settings.workerCount = attempt.workerCount
-        options.cluster = QueryCluster(attempt.cluster, ownOutputs: attempt.ownOutputs, attempt.sharedInputLauncher)
+        options.cluster = QueryCluster(attempt.cluster, ownOutputs: attempt.ownOutputs)
         options.trace = attempt.trace
         let source = SourceFile(name: submission.name, bytes: submission.source)
         options.streaming.ownJob = JobsLink(self.node).ownJob(attempt.job, epoch: attempt.epoch)

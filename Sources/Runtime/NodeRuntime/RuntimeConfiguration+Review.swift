@@ -49,7 +49,8 @@ extension RuntimeConfiguration {
         review.definesActors = program.definesActors && !program.forms.contains { $0.definesJob(submission.job) }
         review.usesNodeServices = program.usesNodeServices
         let definitions = self.definitions(of: submission, program, isWanted: isWanted)
-        review.inputs = Self.files(of: definitions).inputs
+        let files = Self.files(of: definitions)
+        (review.inputs, review.outputs) = (files.inputs, files.outputs)
         for case .stream(_, let queries?) in definitions { review.warnings += queries.warnings.map(\.remark) }
         return review
     }
@@ -74,6 +75,7 @@ extension RuntimeConfiguration {
         // A file that cannot be opened now may exist when the job starts.
         if let failure = found.failure, failure.isRefusal { review.problem = failure.text }
         review.inputs = found.inputs.flatMap(\.parts)
+        review.outputs = found.outputs.flatMap(\.patterns)
         review.warnings = found.streamWarnings.map(\.remark)
         review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty || found.mayHaveUncheckedStream
         return review
@@ -88,10 +90,12 @@ extension RuntimeConfiguration {
     ) -> ProgramFiles {
         let source = SourceFile(name: submission.name, bytes: submission.source)
         if submission.isStreamingSQL {
-            return ProgramFiles(
-                inputs: self.findings(of: submission, isWanted: isWanted).inputs.flatMap(\.parts),
-                outputs: []
-            )
+            let found = self.findings(of: submission, isWanted: isWanted)
+            var files = ProgramFiles(inputs: found.inputs.flatMap(\.parts), outputs: [])
+            guard !submission.isView else { return files }
+            files.streamOutputs = Self.directories(among: found.streamOutputs.flatMap(\.patterns))
+            files.isIncomplete = found.failure != nil && files.streamOutputs.isEmpty && !files.inputs.isEmpty
+            return files
         }
         // For a SQL batch job, input files are located separately for each statement.
         guard !submission.isSQL, let program = Frontend.check(source, connectors: self.checking).program else {
@@ -121,7 +125,15 @@ extension RuntimeConfiguration {
         let inputs = definitions.flatMap(\.inputs).flatMap { call in
             FilePatterns(call.settings(overwriting: false))?.without(directories: outputs)?.parts ?? []
         }
-        return ProgramFiles(inputs: inputs, outputs: outputs)
+        var files = ProgramFiles(inputs: inputs, outputs: outputs)
+        files.streamOutputs = Self.directories(among: definitions.flatMap(\.streamDirectories))
+        return files
+    }
+
+    private static func directories(among paths: [String]) -> [String] {
+        FilePatterns(patterns: paths.filter { $0 != "-" && $0 != "/dev/stdout" }, isRecursive: nil).parts.flatMap(
+            \.patterns
+        )
     }
 }
 

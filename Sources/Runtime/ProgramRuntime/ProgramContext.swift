@@ -237,7 +237,7 @@ final class ProgramContext: Sendable {
                 note: note
             )
         }
-        var settings = self.settings(
+        let settings = self.settings(
             workerCount: processCount,
             [endpoints.sink, endpoints.deadLetters].compactMap(\.self)
         )
@@ -247,8 +247,6 @@ final class ProgramContext: Sendable {
             limits: limits,
             at: range
         )
-        let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
-        if let input { settings.places = input.places }
         if scale.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         // A later job may read an earlier job's output, which can differ when the program runs again, so the later job
         // must not reuse stored outputs.
@@ -256,11 +254,10 @@ final class ProgramContext: Sendable {
         return DistributedJob(
             id: id,
             job: compiled,
-            endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled, spread: input?.source)),
+            endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled)),
             description: description,
             settings: settings,
-            launcher: (input?.launcher ?? scale.launcher(reading: [definition.input] + compiled.tables))?
-                .reportingAllExits
+            launcher: scale.cluster?.launcher.reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,
             note: note
@@ -274,32 +271,15 @@ final class ProgramContext: Sendable {
     private func inferring(
         _ source: any Source,
         _ definition: JobDefinition,
-        _ compiled: CompiledJob,
-        spread: (any SpreadSource)? = nil
+        _ compiled: CompiledJob
     ) -> any Source {
         let call = definition.input.settings(overwriting: false)
         return InferringSource.wrapping(
-            spread ?? source,
-            spread: spread,
+            source,
+            spread: FilePatterns(call).flatMap { self.batchScale.cluster?.files?.scanner(of: $0) },
             of: call,
             decodedBy: compiled.decode,
             threadCount: self.options.batchCluster == nil ? self.batchScale.threadCount : Processors.count
-        )
-    }
-
-    /// Returns the job's input together with the cluster nodes that can access it, or nil if all nodes can access the
-    /// same files.
-    private func locatedInput(
-        of definition: JobDefinition,
-        _ endpoints: WorkerEndpoints,
-        _ compiled: CompiledJob,
-        after earlier: [RunningJob]
-    ) -> LocatedInput? {
-        self.options.cluster?.files?(
-            definition.input.settings(overwriting: false),
-            endpoints.source,
-            earlier.flatMap(\.batchDirectories),
-            compiled.graph.stages[0].parallelism
         )
     }
 

@@ -1,6 +1,7 @@
 package import BackupStorage
 package import ConnectorKit
 package import FluentSyntax
+package import JobManagement
 import JobsCore
 package import ObjectStorage
 
@@ -25,6 +26,15 @@ package struct RuntimeConfiguration: Sendable {
     ) {
         self.connectors = connectors
         self.checking = checking
+    }
+
+    /// Returns a copy whose connectors read the files of all nodes.
+    package func readingFiles(through link: JobsLink, for use: ClusterFiles.Use) -> RuntimeConfiguration {
+        var copy = self
+        copy.connectors = { parameters in
+            ClusterFiles(link, for: use, parameters: parameters).connecting { self.connectors(parameters) }
+        }
+        return copy
     }
 
     /// Opens a folder of savepoints with the node's credentials if it is among the backups, or else with a job's.

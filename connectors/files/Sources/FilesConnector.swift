@@ -1,6 +1,8 @@
 public import ConnectorKit
 internal import CoreTypes
+internal import Environment
 package import ObjectStorage
+internal import Platform
 
 /// The connector for files and directories.
 ///
@@ -16,6 +18,9 @@ public struct FilesConnector: ConnectorFactory {
 
     /// The parameters of the run.
     let defaults: [String: String]
+
+    /// The nodes whose files the local patterns match, or nil if they match only those of this machine.
+    private let cluster: (any FileCluster)? = FileClusterScope.current
 
     private static let plainDeclarations = [
         Self.files(
@@ -80,6 +85,7 @@ public struct FilesConnector: ConnectorFactory {
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean), OptionDeclaration("rotates", follow),
+                OptionDeclaration("per-node", .boolean), OptionDeclaration("allow-partial", .boolean),
             ]
         )
     }
@@ -140,13 +146,18 @@ public struct FilesConnector: ConnectorFactory {
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
         let (patterns, isRecursive) = (call.paths.filter { ObjectURL($0) == nil }, call.boolean("recursive"))
+        var selection = FileSelection(patterns: patterns, isRecursive: isRecursive)
+        selection.isPerNode = call.boolean("per-node") ?? false
+        selection.allowsPartial =
+            call.boolean("allow-partial") ?? (self.defaults[FileSelection.partialParameter] == "true")
         let files = FilesSource(
             patterns: patterns,
             isRecursive: isRecursive,
             encoding: encoding,
             readsFolders: call.boolean("folders") ?? false,
             ends: ends,
-            remote: try self.remoteInput(of: call)
+            remote: try self.remoteInput(of: call),
+            nodes: patterns.isEmpty ? nil : self.cluster.map { ($0, selection) }
         )
         guard call.boolean("follow") == true else {
             if let followOption { throw call.error(":\(followOption) applies only with :follow true") }
@@ -164,15 +175,25 @@ public struct FilesConnector: ConnectorFactory {
         if let remote = files.remote {
             return FollowedObjects(files, remote, startsAtEnd: call.text("from") == "latest")
         }
-        return FollowingSource(
+        let settings = FollowSettings(
+            source: SystemEntropy().next(),
+            selection: selection,
+            encoding: call.text("encoding"),
+            ends: ends,
+            startsAtEnd: call.text("from") == "latest",
+            rotates: call.boolean("rotates")
+        )
+        var source = FollowingSource(
             patterns: patterns,
             isRecursive: isRecursive,
             encoding: encoding,
             ends: ends,
-            readsFolders: call.boolean("folders") ?? false,
-            startsAtEnd: call.text("from") == "latest",
-            rotates: call.boolean("rotates")
+            readsFolders: files.readsFolders,
+            startsAtEnd: settings.startsAtEnd,
+            rotates: settings.rotates
         )
+        if let cluster { source.join(cluster, settings) }
+        return source
     }
 
     /// Returns the rule for finding record boundaries in input that arrives incrementally.
@@ -197,6 +218,7 @@ public struct FilesConnector: ConnectorFactory {
         if options.update != nil { options.replacesOutput = false }
         if options.replacesOutput || options.update == .replacePartitions { try self.checkMayReplace(path) }
         if let folder = try BucketFolder(path, in: self.stores) { return BucketSink(folder, options: options) }
+        if options.update == nil { self.cluster?.noteOutput(path) }
         return PathSink(path: FileFinder.normalised(path), options: options)
     }
 

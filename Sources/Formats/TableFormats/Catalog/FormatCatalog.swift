@@ -20,7 +20,8 @@ package struct FormatCatalog: TableResolver, Sendable {
     static let fileOptions = [
         FormatOption("filename", kind: .text), FormatOption("hive_partitioning", "folders", kind: .flag),
         FormatOption("recursive", kind: .flag), FormatOption("union_by_name", kind: .flag),
-        FormatOption("hive_types_autocast", kind: .flag),
+        FormatOption("hive_types_autocast", kind: .flag), FormatOption("per_node", kind: .flag),
+        FormatOption("allow_partial", kind: .flag),
     ]
 
     /// DuckDB's options that control its buffers and its detection, and have no effect here.
@@ -136,8 +137,12 @@ package struct FormatCatalog: TableResolver, Sendable {
     package static func filesCall(of reference: TableReference) -> ConnectorSettings? {
         guard reference.isOfFiles, !reference.isStandardInput else { return nil }
         var options: [String: SettingValue] = ["folders": .boolean(true)]
-        let flag = reference.options["recursive"]?.text?.lowercased()
-        options["recursive"] = flag.map { .boolean(["true", "on", "1"].contains($0)) }
+        for (name, setting) in [
+            ("recursive", "recursive"), ("per_node", "per-node"), ("allow_partial", "allow-partial"),
+        ] {
+            let flag = reference.options[name]?.text?.lowercased()
+            options[setting] = flag.map { .boolean(["true", "on", "1"].contains($0)) }
+        }
         options["encoding"] = reference.options["encoding"]?.text.map { .string($0) }
         return ConnectorSettings(
             name: StandardConnector.fileSource,

@@ -37,6 +37,9 @@ package struct SourceCapabilities: Sendable {
     /// Whether each split of the stream is a file or an object, most of which never change again.
     package var followsFiles = false
 
+    /// Throws if the search for new splits has failed in a way that no reader reports.
+    package var checkDiscovery: (@Sendable () throws(ConnectorError) -> Void)?
+
     /// Returns the splits that no longer exist and that a checkpoint names as finished, and then forgets them.
     ///
     /// The function's argument lists the checkpoint's names, and is called only if there are candidates.

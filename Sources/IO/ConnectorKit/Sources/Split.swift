@@ -27,6 +27,19 @@ public struct Split: Hashable, Sendable {
         self.weightBytes = weightBytes
     }
 
+    /// Returns the same range under another number, and optionally in a resource with another name.
+    package func renumbered(_ index: Int, resource: String? = nil) -> Split {
+        let id = SplitID(rawValue: index)
+        return Split(
+            id: id,
+            resource: resource ?? self.resource,
+            start: self.start,
+            end: self.end,
+            weightBytes: self.weightBytes
+        )
+        .with(version: self.version)
+    }
+
     package func with(version: String?) -> Split {
         var split = self
         split.version = version

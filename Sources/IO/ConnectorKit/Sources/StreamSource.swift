@@ -76,6 +76,15 @@ public struct StreamSplit: Hashable, Sendable {
     /// The number of positions, starting at `position`, that are known to hold no record.
     package private(set) var gap: Int64 = 0
 
+    /// The name under which the checkpoint has the split, if its source has renamed it.
+    package private(set) var formerName: String?
+
+    package func renamed(_ name: String) -> StreamSplit {
+        var split = StreamSplit(name: name, position: self.position, recordTime: self.recordTime, gap: self.gap)
+        split.formerName = self.formerName ?? self.name
+        return split
+    }
+
     package init(name: String, position: Int64, recordTime: Int64? = nil, gap: Int64) {
         self.init(name: name, position: position, recordTime: recordTime)
         self.gap = gap

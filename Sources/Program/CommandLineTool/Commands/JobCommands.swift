@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import ClusterService
 import ConnectorCatalog
+import ConnectorKit
 import ControlAPI
 import CoreTypes
 import FluentSyntax
@@ -18,8 +19,7 @@ struct SubmitCommand: ToolCommand {
         commandName: "submit",
         abstract: "Submit a program to a cluster.",
         discussion: """
-            Paths in the program must be absolute, because the nodes read and write them. Files are read on \
-            the nodes that can access them.
+            A pattern matches the files of all nodes. A relative path starts in the working directory of each node.
 
               weir submit count.fl --wait
               weir submit count.fl -D in='/data/*.txt' --server 10.0.0.5:8401
@@ -114,6 +114,9 @@ struct SubmitCommand: ToolCommand {
 
     @Flag(help: "With --from or --replace, continue although a sink has lost its commit marker or has later output.")
     var allowDuplicates = false
+
+    @Flag(help: "Start without the files of nodes that are down.")
+    var allowPartial = false
 
     @Flag(help: "Show progress until the job has ended. Ctrl-C stops waiting but does not stop the job.")
     var wait = false
@@ -215,6 +218,7 @@ struct SubmitCommand: ToolCommand {
             console.note("warning: --allow-duplicates has no effect without --from or --replace")
         }
         if self.allowDuplicates { submission.args?[RunOptions.duplicatesParameter] = RunOptions.duplicatesDeadline }
+        if self.allowPartial { submission.args?[FileSelection.partialParameter] = "true" }
         if self.takeOver {
             submission.takeOver = true
             submission.args?[ConnectorCatalog.keptOutputParameter] = "0"
@@ -223,7 +227,7 @@ struct SubmitCommand: ToolCommand {
         guard let body = try? JSONEncoder().encode(submission) else { return .refused }
         var quiet = self.options
         quiet.json = self.options.json && !self.wait
-        switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobDocument.self, console) {
+        switch quiet.post(Array(body), onceTo: "/v1/jobs", as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let job):
             for remark in job.remarks ?? [] { console.note("warning: \(remark)") }

@@ -2,6 +2,7 @@ import JobManagement
 import StreamingSQL
 import ArgumentParser
 import ConnectorCatalog
+import ConnectorKit
 import JobsCore
 import JobExecution
 import Platform
@@ -108,7 +109,10 @@ struct WorkerCommand: ToolCommand {
             let end = try session.run { description throws(WorkerRefusal) in
                 var description = description
                 if let outputs { description.outputDirectory = outputs }
-                let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
+                let files = self.credentials.map { ClusterFiles(nodeDirectory: $0, parameters: description.parameters) }
+                let connectors = FileClusterScope.run(in: files) {
+                    ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
+                }
                 // SQL queries and dataflows both have a plan, but only a program's job has option values.
                 if !description.plan.isEmpty, description.optionValues.isEmpty {
                     let tables = MapTables(connectors, nodeDirectory: self.credentials)

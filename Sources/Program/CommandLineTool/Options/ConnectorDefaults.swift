@@ -19,7 +19,7 @@ enum ConnectorDefaults {
     private static let prefixes = ["iceberg.", "kafka.", "s3.", "secret."]
     private static let names = [
         "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
-        "files.assume-moved", "weir.keep-output-before", "weir.development-broker",
+        "files.allow-partial", "files.assume-moved", "weir.keep-output-before", "weir.development-broker",
         "weir.allow-duplicates-until",
     ]
 

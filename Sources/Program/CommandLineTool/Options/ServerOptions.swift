@@ -119,6 +119,41 @@ struct ServerOptions: ParsableArguments {
         }
     }
 
+    /// The time after which a request whose outcome is unknown is no longer repeated.
+    private static let retryLimit = Duration.seconds(30)
+    private static let retryMilliseconds: Int64 = 500
+
+    /// Posts a submission that takes effect once, and repeats it during an election or after a lost response.
+    func post<Value: Decodable>(
+        _ body: [UInt8],
+        onceTo path: String,
+        as type: Value.Type,
+        _ console: Console
+    ) -> Result<Value, ServerProblem> {
+        let key = [(name: "Idempotency-Key", value: UUID().uuidString)]
+        var deadline: ContinuousClock.Instant?
+        while true {
+            do {
+                let (value, text) = try self.reply(.post, path, body: body, headers: key, as: type)
+                if self.json { console.write(text: text) }
+                return .success(value)
+            } catch {
+                // A node that has never been reached probably has another address.
+                let isTransient = error.isPassing || error.isInDoubt
+                guard isTransient, deadline.map({ .now < $0 }) ?? error.isInDoubt else {
+                    console.note("error: \(error.message)")
+                    if isTransient, deadline != nil {
+                        console.note("the job may have started; check 'weir jobs' before you submit it again")
+                    }
+                    return .failure(error)
+                }
+                if deadline == nil { console.note("the cluster has not confirmed the submission yet; retrying") }
+                deadline = deadline ?? .now + Self.retryLimit
+                Wakeup().wait(milliseconds: Self.retryMilliseconds)
+            }
+        }
+    }
+
     /// Sends a request like ``ask(_:_:body:seconds:as:_:)``, but prints nothing and also returns the response text.
     func reply<Value: Decodable>(
         _ method: ControlClient.Method,
@@ -137,7 +172,8 @@ struct ServerOptions: ParsableArguments {
         } catch let problem as ServerProblem {
             throw problem
         } catch let error as ClusterError {
-            throw ServerProblem(status: .undecided, message: "\(error)", isPassing: true)
+            let isInDoubt = if case .unknownOutcome = error { true } else { false }
+            throw ServerProblem(status: .undecided, message: "\(error)", isPassing: true, isInDoubt: isInDoubt)
         } catch let error as ServerAddressError {
             throw ServerProblem(status: .refused, message: "\(error)")
         } catch {
@@ -159,6 +195,9 @@ struct ServerProblem: Error, CustomStringConvertible {
     /// Whether the requested resource does not exist.
     var isMissing = false
 
+    /// Whether a node has received the request, and has neither confirmed nor refused it.
+    var isInDoubt = false
+
     var description: String { self.message }
 }
 
@@ -170,7 +209,8 @@ extension ServerProblem {
             status: [400, 422].contains(reply.status) ? .refused : .failed,
             message: detail ?? "the node responded with status \(reply.status)",
             isPassing: [429, 503].contains(reply.status),
-            isMissing: reply.status == 404
+            isMissing: reply.status == 404,
+            isInDoubt: [503, 504].contains(reply.status)
         )
     }
 }

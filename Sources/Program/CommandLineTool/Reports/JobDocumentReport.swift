@@ -1,4 +1,5 @@
 import APIClient
+import ConnectorKit
 import CoreTypes
 import JobExecution
 import JobManagement
@@ -34,6 +35,12 @@ struct JobDocumentReport {
         for job in self.job.result?.jobs ?? [] {
             text.add(Self.text(of: job))
             for line in StageTable(job.stages ?? [])?.lines ?? [] { text.add("  \(line)") }
+        }
+        for files in self.job.result?.files ?? [] {
+            let count = "\(Quantity.exact(Int64(files.count))) \(files.count == 1 ? "file" : "files")"
+            text.add(
+                "  \(files.nodes.nodeList): \(count), \(Quantity.bytes(files.bytes)) in \(PlainText.line(files.input))"
+            )
         }
         if let failure = self.job.result?.failure { text.add(failure) }
         return text

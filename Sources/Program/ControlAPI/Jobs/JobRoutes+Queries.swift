@@ -30,15 +30,6 @@ extension JobRoutes {
             throw Problem(.conflict, "cannot run SQL: some nodes run an older version of Weir; upgrade them first")
         }
     }
-
-    /// Checks that a SQL job does not read inputs that only some of the nodes can access.
-    func checkSharesInput(of review: ProgramReview) async throws {
-        let nodes = await self.node.workerNodes.map(\.id)
-        guard let objection = await FileSurvey(self.node).locality(of: review, among: nodes).objectionToQuery else {
-            return
-        }
-        throw Problem(.conflict, "cannot accept the job: \(objection)")
-    }
 }
 
 extension SubmissionDocument {

@@ -65,7 +65,7 @@ extension JobRoutes {
         from place: JobOutput.Place
     ) async throws -> JobOutput.Page {
         let isStream = try await self.reviews.check(job.program).definesStream
-        let results = await FileSurvey(self.node).results(
+        let results = await FilesClient(self.node).results(
             of: job,
             in: output,
             holding: isStream ? nil : byteCount,

@@ -49,7 +49,10 @@ struct JobRoutes {
         self.services = services
         self.node = services.node
         self.jobs = JobsClient(services.node)
-        self.reviews = ProgramReviews(runtime, data: services.data)
+        self.reviews = ProgramReviews(
+            runtime.readingFiles(through: JobsLink(services.node), for: .check),
+            data: services.data
+        )
         self.recorder = recorder
     }
 
@@ -146,16 +149,14 @@ struct JobRoutes {
         var candidate = try await self.candidate(in: request, context) {
             try await self.reviews.evaluate($0, for: client)
         }
-        if candidate.program.isSQL, !candidate.review.definesStream {
-            try await self.checkSharesInput(of: candidate.review)
-        }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
-        let locality = await FileSurvey(self.node).locality(of: candidate.review, among: nodes)
+        let locality = await FilesClient(self.node).locality(of: candidate.review, among: nodes)
+        let paths = await FilesClient(self.node).explainRelativePaths(of: candidate.review, among: nodes)
         candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
         candidate.program.predecessor = candidate.deployment.predecessor
         candidate.program.savepoint = candidate.deployment.savepoint ?? candidate.program.savepoint
         let job = try await self.submit(candidate, span, on: locality.seeingAny)
-        let remarks = candidate.review.warnings + locality.remarks + candidate.deployment.remarks
+        let remarks = candidate.review.warnings + paths + locality.remarks + candidate.deployment.remarks
         return Self.response(try Self.text(job, remarks: remarks), status: .accepted, of: job)
     }
 

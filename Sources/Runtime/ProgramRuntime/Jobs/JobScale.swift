@@ -36,10 +36,4 @@ struct JobScale {
         MemoryShare.fix()
         return explicit
     }
-
-    /// Returns the launcher of a batch job that reads the given sources, or nil if its workers run on this machine.
-    func launcher(reading calls: [ConnectorCall]) -> (any WorkerLauncher)? {
-        let inputs = calls.compactMap { FilePatterns($0.settings(overwriting: false)) }
-        return self.options.batchCluster?.launcher(inputs) ?? self.cluster?.launcher
-    }
 }

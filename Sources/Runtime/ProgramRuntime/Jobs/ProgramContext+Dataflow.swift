@@ -128,7 +128,7 @@ extension ProgramContext {
             spill: self.makeSpillStore(),
             description: description,
             settings: self.settings(workerCount: processCount, job.sinks),
-            launcher: scale.launcher(reading: dataflow.sources.map(\.call))?.reportingAllExits
+            launcher: scale.cluster?.launcher.reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,
             note: self.warning(ofJob: dataflow.name)

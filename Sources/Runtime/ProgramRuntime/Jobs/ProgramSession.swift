@@ -1,6 +1,7 @@
 internal import JobManagement
 internal import StreamingSQL
 internal import QueryExecution
+internal import ConnectorKit
 internal import CoreTypes
 internal import DataService
 internal import Engine
@@ -136,7 +137,17 @@ package final class ProgramSession: Sendable {
 
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
-        guard let program = self.prepare(source, self.options(description, security)) else {
+        let link = JobsLink(send: StoreRelay.sender(nodeDirectory: self.nodeDirectory))
+        let files = self.nodeDirectory.map { _ in
+            ClusterFiles(
+                link,
+                for: .program(self.report, self.job.map { link.ownJob($0) }),
+                parameters: description.parameters
+            ) {
+                self.state.withLock { !$0.isStopRequested }
+            }
+        }
+        guard let program = self.prepare(source, self.options(description, security, link, files), files) else {
             return (.failed, "the program fails validation on this node; use the same version of weir on all nodes")
         }
         let isStopRequested = self.state.withLock { state in
@@ -145,13 +156,14 @@ package final class ProgramSession: Sendable {
         }
         if isStopRequested { program.cancel() }
         let outcome = program.run()
+        if files?.wasInterrupted == true { return (.cancelled, nil) }
         if let failure = self.report.firstFailure, case .cancelled = outcome { return (.failed, failure) }
         if self.state.withLock({ $0.isStopRequested }), case .finished = outcome { return (.cancelled, nil) }
         return outcome.ending(of: JobSubmission.isSQL(name: source.name) ? QueryText(source).displayed : source)
     }
 
-    private func prepare(_ source: SourceFile, _ run: RunOptions) -> (any RunnableProgram)? {
-        let connectors = self.runtime.connectors(run.parameters)
+    private func prepare(_ source: SourceFile, _ run: RunOptions, _ files: ClusterFiles?) -> (any RunnableProgram)? {
+        let connectors = FileClusterScope.run(in: files) { self.runtime.connectors(run.parameters) }
         let views = WorkerViews(nodeDirectory: self.nodeDirectory)
         guard JobSubmission.isSQL(name: source.name) else {
             var run = run
@@ -168,7 +180,12 @@ package final class ProgramSession: Sendable {
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)
     }
 
-    private func options(_ description: ProgramDescription, _ security: NodeTLS?) -> RunOptions {
+    private func options(
+        _ description: ProgramDescription,
+        _ security: NodeTLS?,
+        _ link: JobsLink,
+        _ files: ClusterFiles?
+    ) -> RunOptions {
         var options = RunOptions()
         options.actors = .nowhere(
             "a worker process cannot use actors or data outside jobs; use the same version of weir on all nodes"
@@ -186,9 +203,7 @@ package final class ProgramSession: Sendable {
         options.start(from: description.savepoint, parameters: description.parameters, self.runtime) {
             self.state.withLock { $0.isStopRequested }
         }
-        options.streaming.ownJob = options.clusterJob.map {
-            JobsLink(send: StoreRelay.sender(nodeDirectory: self.nodeDirectory)).ownJob($0)
-        }
+        options.streaming.ownJob = options.clusterJob.map { link.ownJob($0) }
         options.streaming.agree = { self.agree($0, position: $1) }
         options.streaming.locator = { stream in self.state.withLock { self.locator(of: stream, in: &$0) } }
         let isView = self.state.withLock { $0.isView }
@@ -199,8 +214,9 @@ package final class ProgramSession: Sendable {
             return SpanParent(trace.context, recorder: recorder)
         }
         if let (count, machineCount) = self.state.withLock({ $0.batchCapacity }), count > 1, !isView {
-            let cluster = self.cluster(machineCount: machineCount, security)
-            options.batchCluster = BatchCluster(workerCount: count, options: cluster, launcher: self.requested.reading)
+            var cluster = self.cluster(machineCount: machineCount, security)
+            (cluster.launcher, cluster.files) = (self.requested.forBatchJobs, files)
+            options.batchCluster = BatchCluster(workerCount: count, options: cluster)
         }
         if description.settings.workerCount ?? 1 > 1 {
             options.cluster = self.cluster(machineCount: description.machineCount, security)

@@ -29,8 +29,8 @@ final class RequestedWorkers: WorkerLauncher {
 
     package var reportingAllExits: any WorkerLauncher { WaitedWorkers(requested: self) }
 
-    /// Returns a launcher for a batch job, whose workers start only on nodes that have the same files as this process.
-    func reading(_ inputs: [FilePatterns]) -> any WorkerLauncher { WaitedWorkers(requested: self, inputs: inputs) }
+    /// A launcher for a batch job, whose workers do not follow the placement of the streams.
+    var forBatchJobs: any WorkerLauncher { WaitedWorkers(requested: self, placement: InputPlacement.bytes(of: nil)) }
 
     fileprivate func send(_ event: ProgramEvent) { self.state.withLock { $0.send }(event) }
 
@@ -75,14 +75,23 @@ final class RequestedWorkers: WorkerLauncher {
 /// This is needed because leftover output can be removed only after all writers have stopped.
 private struct WaitedWorkers: WorkerLauncher {
     let requested: RequestedWorkers
-    var inputs: [FilePatterns]?
+
+    /// The encoded placement, or nil if the manager may run a release that knows none.
+    var placement: [UInt8]?
+
+    func following(_ placement: InputPlacement) -> any WorkerLauncher {
+        WaitedWorkers(
+            requested: self.requested,
+            placement: self.placement.map { _ in InputPlacement.bytes(of: placement) }
+        )
+    }
 
     func launch(
         _ worker: WorkerID,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        if let inputs { self.requested.send(.reading(manager.token, inputs: FilePatterns.bytes(of: inputs))) }
+        if let placement { self.requested.send(.reading(manager.token, inputs: placement)) }
         return self.requested.request(worker, manager: manager, reportsAllExits: true, onEnd)
     }
 }

@@ -54,9 +54,6 @@ final class RunningJob: Sendable {
 
     var isBatch: Bool { if case .stream = self.definition { false } else { true } }
 
-    /// The output directories of a batch job, or an empty array for a stream.
-    var batchDirectories: [String] { self.isBatch ? self.definition.outputDirectories : [] }
-
     var id: String { self.job.id.rawValue }
 
     var state: JobState { self.job.snapshot().state }

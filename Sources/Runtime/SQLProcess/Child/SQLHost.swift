@@ -3,6 +3,7 @@ internal import Credentials
 internal import DataService
 internal import Environment
 internal import JobExecution
+internal import JobManagement
 internal import Platform
 package import ProgramRuntime
 internal import QueryExecution
@@ -88,7 +89,8 @@ package final class SQLHost: Sendable {
             toNode: { link.send(.views, $0, receive: $1) },
             memoryBytes: Int(memoryBytes / 2)
         )
-        let connectors = MapTables(runtime.connectors([:])) { store }
+        let nodes = JobsLink(send: { link.send(.views, $0, receive: $1) })
+        let connectors = MapTables(runtime.readingFiles(through: nodes, for: .statement).connectors([:])) { store }
         let makeSession: CallSession.Factory = { isAdmin, parameters, observer in
             var options = QueryOptions()
             (options.parameters, options.streams) = (parameters, QueryStreams())

@@ -48,11 +48,12 @@ struct JobEnds: Sendable {
     /// overhead low.
     private static let splitBytes: Int64 = 16 << 20
 
-    /// Lists the splits of all stages.
-    ///
-    /// `places` returns the workers that can read a split of a stage, or nil if all can.
+    /// A function that returns the workers that must read a split of a stage, or nil if any may.
+    typealias Places = (Split, _ stage: Int) -> Set<Int>?
+
+    /// Lists the splits of all stages, and passes them to `place`.
     func listSplits(
-        places: (SplitID, _ stage: Int) -> Set<Int>? = { _, _ in nil },
+        place: ([Split]) -> Places? = { _ in nil },
         isCancelled: @escaping @Sendable () -> Bool = { false }
     ) -> (splits: ListedSplits, input: BatchCoordinator.Input) {
         var stages: [(stage: Int, splits: [Split])] = []
@@ -68,6 +69,7 @@ struct JobEnds: Sendable {
             let id = SplitID(stage: stage, position: SplitID.placeholderPosition)
             return Split(id: id, resource: self.work.stages[stage].title, start: 0, end: nil, weightBytes: 0)
         }
+        let places = place(stages.flatMap(\.splits))
         var descriptors = placeholders.map { SplitDescriptor(id: $0.id, weightBytes: 0, stage: $0.id.stage) }
         for (stage, splits) in stages {
             descriptors += splits.map { split in
@@ -75,7 +77,7 @@ struct JobEnds: Sendable {
                 return SplitDescriptor(
                     id: split.id,
                     weightBytes: weight,
-                    places: places(split.id, stage),
+                    places: places?(split, stage),
                     stage: stage,
                     isRemote: split.version != nil
                 )
@@ -107,7 +109,7 @@ struct JobEnds: Sendable {
 
     func prepareSinks(sparing splits: ListedSplits) -> BatchCoordinator.Input {
         do {
-            for sink in self.work.sinks { try sink.checkSpares(splits.resources) }
+            for sink in self.work.sinks { try sink.checkSpares(splits.resources.map(NodePath.path)) }
             for sink in self.work.sinks { try sink.prepare() }
             return .sinksPrepared
         } catch {

@@ -15,9 +15,12 @@ extension FilesSource {
     /// The number of objects whose first bytes are checked for a wrong encoding.
     private static let sampledObjectLimit = 2
 
-    /// Opens a local file, or an object that is read sequentially up to `end`.
+    /// Opens a file of any node, or an object that is read sequentially up to `end`.
     func open(_ path: String, upTo end: Int64? = nil) throws(ConnectorError) -> OpenFile {
-        guard let file = try self.remote?.open(path) else { return try SplitOpening.open(path) }
+        guard let file = try self.remote?.open(path) else {
+            if let file = try self.nodes?.cluster.open(path) { return OpenFile(file, name: path) }
+            return try SplitOpening.open(self.path(of: path))
+        }
         let limit = min(end ?? .max, file.byteCount) + ReadAhead.marginBytes
         return OpenFile(file.sequential(upTo: limit, readerCount: 1), name: path)
     }

@@ -147,6 +147,19 @@ final class FollowedFiles: Sendable {
         }
     }
 
+    /// Returns the totals of all files, and each named file if it still exists.
+    func overview(
+        including names: [String]
+    ) -> (settledAt: Int64?, fileCount: Int, byteCount: Int64, named: [TrackedFile?]) {
+        self.shared.withLock { shared in
+            let named: [TrackedFile?] = names.map { name in
+                shared.indexByName[name].map { shared.files[$0] }.flatMap { $0.state == .gone ? nil : $0 }
+            }
+            let byteCount: Int64 = shared.files.reduce(0) { $0 &+ $1.record.stamp.size }
+            return (shared.snapshot.settledAt, shared.files.count { $0.record.inode != 0 }, byteCount, named)
+        }
+    }
+
     /// Runs a scan if one is due, and returns either all splits or only the newly discovered splits.
     func discover(all: Bool) throws(ConnectorError) -> [StreamSplit] {
         self.shared.withLock { $0.createsSplits = true }
@@ -184,6 +197,11 @@ final class FollowedFiles: Sendable {
         self.shared.withLock { ($0.log, $0.advice) = (log, advice) }
     }
 
+    /// Logs a message that does not degrade the health of the stream.
+    func advise(_ text: String) { self.shared.withLock { $0.advice }?(text) }
+
+    var reportsEdits: Bool { self.shared.withLock { $0.report != nil } }
+
     private func logFallback(of scanner: inout Scanner) {
         guard !scanner.hasLoggedFallback, let failure = scanner.search.watchFailure,
             let advice = self.shared.withLock({ $0.advice })
@@ -201,7 +219,7 @@ final class FollowedFiles: Sendable {
     }
 
     /// Passes edits to the view that reads the files, or logs them if there is none.
-    private func report(edits: [String]) {
+    func report(edits: [String]) {
         guard let last = edits.last else { return }
         let report = self.shared.withLock { shared in
             if shared.report == nil { shared.unreportedEdit = last }
@@ -228,6 +246,8 @@ final class FollowedFiles: Sendable {
     }
 
     // MARK: Scans
+
+    func requestScan() { self.shared.withLock { $0.isScanRequested = true } }
 
     /// Makes the next scan that starts examine all files, so that it also finds the changes without an event.
     func requestCompleteScan() { self.shared.withLock { $0.needsCompleteScan = true } }

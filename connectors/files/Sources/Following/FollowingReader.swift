@@ -25,6 +25,9 @@ final class FollowingReader: FileStreamReader {
     private let files: FollowedFiles
     private let cutter: RecordCutter
     private let readsFolders: Bool
+
+    /// Whether a scan counts as read only after all of its files have been given to readers.
+    private let awaitsAssignments: Bool
     private var snapshot = FollowedFiles.Snapshot()
     private var splits: [FollowedSplit] = []
     private var indexByName: [String: Int] = [:]
@@ -59,7 +62,8 @@ final class FollowingReader: FileStreamReader {
     /// The maximum size of the header of a CSV file.
     private static let headerLimit = 1 << 20
 
-    init(_ files: FollowedFiles, ends: RecordEnds, readsFolders: Bool = false) {
+    init(_ files: FollowedFiles, ends: RecordEnds, readsFolders: Bool = false, awaitsAssignments: Bool = true) {
+        self.awaitsAssignments = awaitsAssignments
         self.files = files
         self.cutter = RecordCutter(ends)
         self.readsFolders = readsFolders
@@ -119,7 +123,8 @@ final class FollowingReader: FileStreamReader {
 
     private func noteEndOfScan() {
         // A file that has not been assigned yet may be meant for this reader.
-        guard self.completedScanAt != self.snapshot.settledAt, self.files.assignedCount >= self.snapshot.fileCount,
+        guard self.completedScanAt != self.snapshot.settledAt,
+            !self.awaitsAssignments || self.files.assignedCount >= self.snapshot.fileCount,
             self.unfinished.allSatisfy({ self.splits[$0].isCaughtUp })
         else { return }
         self.completedScanAt = self.snapshot.settledAt
@@ -296,6 +301,11 @@ final class FollowingReader: FileStreamReader {
     }
 
     // MARK: State
+
+    var scanNumber: Int { self.snapshot.number }
+
+    /// Returns the name of a split after the last polled record.
+    func currentName(of split: Int) -> String { self.splits[split].currentName() }
 
     func checkpointName(of split: Int, at position: Int64) -> String {
         guard position != self.splits[split].progress.position,

@@ -8,6 +8,7 @@ struct FollowingSource: StreamSource, CapableSource {
     private let ends: RecordEnds
     private let readsFolders: Bool
     private let files: FollowedFiles
+    private var nodes: ClusterFollowing?
 
     init(
         patterns: [String],
@@ -30,20 +31,34 @@ struct FollowingSource: StreamSource, CapableSource {
         )
     }
 
+    /// Makes the source follow the files of all nodes.
+    mutating func join(_ cluster: any FileCluster, _ settings: FollowSettings) {
+        self.nodes = ClusterFollowing(settings, FollowRoute(cluster: cluster, files: self.files))
+    }
+
     var summary: String { self.patterns.joined(separator: ", ") }
 
     var sourceCapabilities: SourceCapabilities {
         .init {
             ($0.followsFiles, $0.logWarnings, $0.reportReplacements) = (true, self.logWarnings, self.reportReplacements)
-            $0.pace = { freshness, _ in if freshness == 0 { self.files.requestCompleteScan() } }
+            $0.checkDiscovery = { () throws(ConnectorError) in try self.nodes?.check() }
+            $0.pace = { freshness, _ in
+                guard freshness == 0 else { return }
+                self.files.requestCompleteScan()
+                self.nodes?.requestCompleteScan()
+            }
         }
     }
 
-    var discoveryMilliseconds: Int64 { 500 }
+    /// The interval of the discovery, which runs in the background from one second on, as requests to nodes must.
+    var discoveryMilliseconds: Int64 { self.nodes?.isLocal == false ? 1_000 : 500 }
 
     func title(ofSplit name: String) -> String { FileBookmark.path(in: name) }
 
-    func recall(_ splits: [StreamSplit]) { self.files.recall(splits, isRead: false) }
+    func recall(_ splits: [StreamSplit]) {
+        self.files.recall(splits, isRead: false)
+        self.nodes?.recall(splits)
+    }
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) {
         self.files.setLog(log, advice: ConnectorCaller.current?.warn)
@@ -52,15 +67,22 @@ struct FollowingSource: StreamSource, CapableSource {
     func reportReplacements(to report: @escaping @Sendable (String) -> Void) { self.files.setReport(report) }
 
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
+        if let splits = try self.nodes?.discover(all: true) { return splits }
         for pattern in self.patterns { try Self.checkDirectory(of: pattern) }
         return try self.files.discover(all: true)
     }
 
     /// Returns only newly discovered splits, because the full list may be very large.
-    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.files.discover(all: false) }
+    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] {
+        if let splits = try self.nodes?.discover(all: false) { return splits }
+        return try self.files.discover(all: false)
+    }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        FollowingReader(self.files, ends: self.ends, readsFolders: self.readsFolders)
+        let local = { FollowingReader(self.files, ends: self.ends, readsFolders: self.readsFolders) }
+        guard let nodes, nodes.isLocal != true else { return local() }
+        let spread = SpreadReader(nodes, readsFolders: self.readsFolders, wake: wake)
+        return nodes.isLocal == false ? spread : UndecidedReader(local: local(), spread: spread)
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
@@ -74,7 +96,7 @@ struct FollowingSource: StreamSource, CapableSource {
     /// Checks that the directory of a pattern exists.
     ///
     /// Files may appear later, but a missing directory is an error.
-    private static func checkDirectory(of text: String) throws(ConnectorError) {
+    static func checkDirectory(of text: String) throws(ConnectorError) {
         let pattern = GlobPattern(text)
         var directory = pattern.isAbsolute ? "/" : ""
         for component in pattern.components.dropLast() {

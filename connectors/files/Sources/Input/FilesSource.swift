@@ -5,7 +5,7 @@ internal import ObjectStorage
 /// The `distributed-files` source, which reads files from a file system, a bucket or a web server.
 public struct FilesSource: Source {
     /// The local patterns.
-    let patterns: [String]
+    var patterns: [String]
 
     /// Whether directories are read recursively, or nil if the program does not specify it.
     let isRecursive: Bool?
@@ -23,6 +23,9 @@ public struct FilesSource: Source {
     var ends = RecordEnds.lines
     var remote: RemoteInput?
 
+    /// The cluster on whose nodes the local patterns are matched.
+    var nodes: (cluster: any FileCluster, selection: FileSelection)?
+
     public var summary: String {
         (self.patterns + (self.remote?.patterns.map(\.name) ?? [])).joined(separator: ", ")
     }
@@ -37,6 +40,30 @@ public struct FilesSource: Source {
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
         precondition(targetBytes > 0, "the target size of a split must be at least one byte")
+        guard let (cluster, selection) = self.nodes else { return try self.list(framing, targetBytes, noting: note) }
+        // The other nodes do not know the encoding, and a converted file cannot be divided.
+        let size: Int64 = self.encoding?.isPlain == false ? .max : targetBytes
+        var remarks: [String] = []
+        var part = self
+        (part.nodes, part.remote) = (nil, nil)
+        let files = try cluster.splits(of: selection, framing: framing, targetBytes: size, noting: note) {
+            patterns throws(ConnectorError) in
+            part.patterns = patterns
+            return try part.list(framing, size) { if !remarks.contains($0) { remarks.append($0) } }
+        }
+        for remark in remarks { note(remark) }
+        guard self.remote != nil else { return files }
+        (part.patterns, part.remote) = ([], self.remote)
+        let objects = try part.list(framing, targetBytes, noting: note)
+        return files + objects.enumerated().map { $1.renumbered(files.count + $0) }
+    }
+
+    /// Lists the files of this machine, and the objects.
+    private func list(
+        _ framing: Framing,
+        _ targetBytes: Int64,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) -> [Split] {
         let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive, readsPipes: self.readsPipes)
         for remark in found.remarks { note(remark) }
         let objects =
@@ -71,10 +98,15 @@ public struct FilesSource: Source {
     }
 
     public func place(of split: Split) -> SplitPlace? {
-        var place = self.readsFolders ? FolderFields.place(of: split.resource) : SplitPlace(file: split.resource)
+        let path = self.path(of: split.resource)
+        let shown = self.nodes?.selection.isPerNode == true ? split.resource : path
+        var place = self.readsFolders ? FolderFields.place(of: path, shownAs: shown) : SplitPlace(file: shown)
         place.isRepeatable = !self.isPipe(split)
         return place
     }
+
+    /// Returns the path of a file on the node that has it.
+    func path(of resource: String) -> String { self.nodes == nil ? resource : NodePath.path(of: resource) }
 
     public func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         // A node that was unaware of the encoding may have split the file, but conversion needs the whole file.

@@ -8,7 +8,7 @@ enum FolderFields {
     /// Returns the fields encoded in a file's path, outermost directory first.
     ///
     /// If several fields have the same name, the innermost is used.
-    static func place(of path: String) -> SplitPlace {
+    static func place(of path: String, shownAs name: String? = nil) -> SplitPlace {
         var fields: [(name: String, value: String?)] = []
         for folder in path.utf8.split(separator: UInt8(ascii: "/")).dropLast() {
             guard let sign = folder.firstIndex(of: UInt8(ascii: "=")), sign > folder.startIndex else { continue }
@@ -18,7 +18,10 @@ enum FolderFields {
             // Compare before unescaping, because a real value that equals the placeholder is written escaped.
             fields.append((name, value.elementsEqual(Self.nothing.utf8) ? nil : Self.unescaped(value)))
         }
-        var place = SplitPlace(file: path, fields: fields.compactMap { name, value in value.map { .init(name, $0) } })
+        var place = SplitPlace(
+            file: name ?? path,
+            fields: fields.compactMap { name, value in value.map { .init(name, $0) } }
+        )
         place.emptyFields = fields.filter { $0.value == nil }.map(\.name)
         return place
     }

@@ -91,6 +91,8 @@ extension FilesSource {
     package var readingPipes: any Source {
         var source = self
         source.readsPipes = true
+        // A pipe belongs to this process.
+        if self.patterns.contains(where: NamedPipe.exists) { source.nodes = nil }
         return source
     }
 

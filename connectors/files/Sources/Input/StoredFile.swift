@@ -25,7 +25,8 @@ final class StoredFile: RandomAccessFile {
 extension FilesSource: FileSource {
     package func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile {
         if let object = try self.remote?.open(resource) { return object }
-        return try StoredFile(resource)
+        if let file = try self.nodes?.cluster.open(resource) { return file }
+        return try StoredFile(self.path(of: resource))
     }
 }
 

@@ -28,6 +28,11 @@ extension ProgramDefinition {
         return footprint
     }
 
+    /// The directories that the job writes if it is a stream, including those of late and rejected records.
+    package var streamDirectories: [String] {
+        if case .stream = self { self.sinks.compactMap(\.outputDirectory) } else { [] }
+    }
+
     var sinks: [ConnectorCall] {
         let (sinks, policy): ([ConnectorCall?], ErrorPolicy) =
             switch self {

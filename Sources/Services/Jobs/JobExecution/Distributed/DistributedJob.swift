@@ -37,10 +37,8 @@ package final class DistributedJob: Sendable {
         /// job.
         package var keepsOutput: @Sendable () -> Bool = { false }
 
-        /// Returns the indices of the workers that can read a listed split, or nil if all can.
-        ///
-        /// In a graph job, a split ID consists of the stage and the split's index.
-        package var places: @Sendable (SplitID) -> Set<Int>? = { _ in nil }
+        /// The locations of the input files, or nil if all workers see the same ones.
+        package var files: (any InputLocator)?
 
         /// Returns whether this run may commit, which is false if another run has superseded it.
         ///
@@ -64,7 +62,8 @@ package final class DistributedJob: Sendable {
     let ends: JobEnds
     private let caller = BatchCaller()
     let settings: Settings
-    let launcher: any WorkerLauncher
+    private let placedLauncher: Mutex<any WorkerLauncher>
+    var launcher: any WorkerLauncher { self.placedLauncher.withLock { $0 } }
     private let trace: SpanParent?
 
     /// The job's sinks, which also accept output from workers that cannot write to them directly.
@@ -150,7 +149,7 @@ package final class DistributedJob: Sendable {
         self.ends = JobEnds(work: ends.work.writing(to: self.sinks), note: ends.note)
         self.description = description
         self.settings = settings
-        self.launcher = launcher
+        self.placedLauncher = Mutex(launcher)
         self.trace = trace
         let coordination = ends.coordination(settings.coordination, workerCount: settings.workerCount)
         var state = DistributedJobState(job: id, stages: ends.work.stages, coordination: coordination)
@@ -165,7 +164,7 @@ package final class DistributedJob: Sendable {
         let work = self.ends.work
         self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
         let (splits, input) = self.ends.listSplits(
-            places: { split, _ in self.settings.places(split) },
+            place: self.placeWorkers,
             isCancelled: { self.state.withLock { $0.coordinator.state.isTerminal } }
         )
         self.state.withLock { $0.splits = splits }
@@ -195,6 +194,25 @@ package final class DistributedJob: Sendable {
         let summary = self.summary()
         self.state.withLock { $0.spans.end(summary) }
         return summary
+    }
+
+    /// Puts the workers beside the files, and returns the function that finds the workers of a stage beside a split.
+    private func placeWorkers(reading splits: [Split]) -> JobEnds.Places? {
+        let (stages, count) = (self.ends.work.stages, self.settings.workerCount)
+        let readerCount = self.ends.work.graph == nil ? stages[0].parallelism : count
+        guard let placement = self.settings.files?.place(splits, workerCount: count, readerCount: readerCount) else {
+            return nil
+        }
+        self.placedLauncher.withLock { $0 = $0.following(placement) }
+        let workers = WorkerPlacement(stages: stages, workerCount: count)
+        let readers: [Set<Int>] = stages.indices.map {
+            workers.readers(ofStage: $0, parallelism: stages[$0].parallelism)
+        }
+        return { split, stage in
+            // If no reader is beside the file, any of them fetches it through its node.
+            guard let near = placement.places(split)?.intersection(readers[stage]), !near.isEmpty else { return nil }
+            return near == readers[stage] ? nil : near
+        }
     }
 
     /// The interval at which subtask durations are checked.

@@ -25,12 +25,16 @@ package protocol WorkerLauncher: Sendable {
     /// The launching thread calls this periodically.
     func retryPlacement()
 
+    /// Returns a variant of this launcher that starts each worker beside its input.
+    func following(_ placement: InputPlacement) -> any WorkerLauncher
+
     /// A variant of this launcher that calls `onEnd` even for workers that this process has stopped itself.
     var reportingAllExits: any WorkerLauncher { get }
 }
 
 extension WorkerLauncher {
     package func retryPlacement() {}
+    package func following(_ placement: InputPlacement) -> any WorkerLauncher { self }
     package var reportingAllExits: any WorkerLauncher { self }
 }
 

@@ -8,8 +8,8 @@ internal import Synchronization
 
 /// The access of a running program to its own entry in a cluster's job catalog.
 package struct OwnJob: Sendable {
-    let read: @Sendable () throws(ConnectorError) -> JobCatalog.Job
-    let record: @Sendable (_ output: String) throws(ConnectorError) -> Void
+    package let read: @Sendable () throws(ConnectorError) -> JobCatalog.Job
+    package let record: @Sendable (_ output: String) throws(ConnectorError) -> Void
 
     package init(
         read: @escaping @Sendable () throws(ConnectorError) -> JobCatalog.Job,

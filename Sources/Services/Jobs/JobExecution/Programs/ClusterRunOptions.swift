@@ -1,8 +1,7 @@
 package import ConnectorKit
-package import CoreTypes
 internal import JobsCore
 package import SecureChannels
-package import WorkerService
+internal import WorkerService
 
 /// The options for running jobs on the nodes of a cluster.
 package struct ClusterRunOptions: Sendable {
@@ -17,12 +16,8 @@ package struct ClusterRunOptions: Sendable {
     /// A human-readable description of where this process runs.
     package var place = "this machine"
 
-    /// A function that finds the nodes that can read a batch source, for the given number of readers.
-    ///
-    /// It is nil, or returns nil, if all nodes see the same input. `outputs` are the directories that the program's
-    /// earlier jobs write to.
-    package var files:
-        (@Sendable (ConnectorSettings, any Source, _ outputs: [String], _ readerCount: Int) -> LocatedInput?)?
+    /// The locations of the files that the program has listed.
+    package var files: (any InputLocator)?
 
     /// The number of machines that run workers.
     ///
@@ -86,6 +81,7 @@ extension DistributedJob.Settings {
         let tickets = sinks.compactMap(\.ticket)
         (self.host, self.place, self.security) = (cluster.host, cluster.place, cluster.security)
         self.keepsOutput = cluster.keepsOutput
+        self.files = cluster.files
         self.mayCommit = {
             stride(from: 0, to: max(tickets.count, 1), by: Self.ticketsPerCommand).allSatisfy { start in
                 cluster.mayCommit(Array(tickets[start...].prefix(Self.ticketsPerCommand)))
@@ -95,38 +91,12 @@ extension DistributedJob.Settings {
     }
 }
 
-/// The input of a batch job, and a launcher for workers on the nodes that can read it.
-package struct LocatedInput: Sendable {
-    package let source: any SpreadSource
-    package let launcher: any WorkerLauncher
-
-    /// Returns the indices of the workers that can read a split, or nil if all can.
-    package let places: @Sendable (SplitID) -> Set<Int>?
-
-    package init(
-        source: any SpreadSource,
-        launcher: any WorkerLauncher,
-        places: @escaping @Sendable (SplitID) -> Set<Int>?
-    ) {
-        self.source = source
-        self.launcher = launcher
-        self.places = places
-    }
-}
-
 /// The workers for the batch jobs of a program whose streams have fewer workers, or none.
 package struct BatchCluster: Sendable {
     package let workerCount: Int
     package let options: ClusterRunOptions
 
-    /// Returns a launcher that uses only the nodes that have the same files as this process.
-    package let launcher: @Sendable ([FilePatterns]) -> any WorkerLauncher
-
-    package init(
-        workerCount: Int,
-        options: ClusterRunOptions,
-        launcher: @escaping @Sendable ([FilePatterns]) -> any WorkerLauncher
-    ) {
-        (self.workerCount, self.options, self.launcher) = (workerCount, options, launcher)
+    package init(workerCount: Int, options: ClusterRunOptions) {
+        (self.workerCount, self.options) = (workerCount, options)
     }
 }

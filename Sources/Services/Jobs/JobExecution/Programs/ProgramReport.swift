@@ -1,3 +1,4 @@
+package import ConnectorKit
 internal import FoundationEssentials
 package import JobsCore
 internal import Platform
@@ -14,6 +15,10 @@ package final class ProgramReport: RunObserver {
 
         /// The latest warnings in the log.
         var warnings: [String] = []
+
+        /// The warnings about files that the program has not read.
+        var omissions: [String] = []
+        var files: [ProgramResult.Files] = []
         var isEvaluated = false
         var isDeployed = false
         var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
@@ -126,6 +131,32 @@ package final class ProgramReport: RunObserver {
         )
     }
 
+    /// Logs once that the input may lack some files, which also degrades the program's health.
+    package func warnOfInput(_ text: String) {
+        let isNew = self.state.withLock { state in
+            guard !state.omissions.contains(text) else { return false }
+            state.omissions = state.omissions.suffix(Self.warningLimit - 1) + [text]
+            return true
+        }
+        if isNew { self.add("warning: \(text.prefix(Self.echoedLengthLimit))") }
+    }
+
+    /// The number of groups of files above which the result omits the earliest.
+    private static let filesLimit: Int = 128
+
+    /// Replaces the totals of an input's files.
+    package func note(_ totals: [FileTotals], of input: String) {
+        let name = String(input.prefix(Self.lineBytesLimit))
+        let files = totals.map {
+            ProgramResult.Files(input: name, nodes: $0.nodes, count: $0.fileCount, bytes: $0.byteCount)
+        }
+        self.state.withLock { $0.files = ($0.files.filter { $0.input != name } + files).suffix(Self.filesLimit) }
+    }
+
+    private var inputWarnings: [HealthWarning] {
+        self.state.withLock { $0.omissions }.map { HealthWarning(.input, .warning, $0) }
+    }
+
     private func add(_ line: String, echoed: String? = nil) {
         self.echo(echoed ?? line)
         self.state.withLock { state in
@@ -135,20 +166,22 @@ package final class ProgramReport: RunObserver {
 
     /// Returns the result as JSON of at most `limit` bytes.
     ///
-    /// To fit the limit, it first omits the stages, then omits the output lines and truncates the failure message, and
+    /// To fit the limit, it first omits the stages and the files, then omits the output lines and truncates the failure message, and
     /// finally omits the jobs.
     package func text(failure: String?, limit: Int) -> String {
         let (summaries, lines, logged) = self.state.withLock { ($0.jobs, $0.lines, $0.warnings) }
         let notes = summaries.contains { $0.stream != nil } ? [] : logged.map { HealthWarning(.other, .note, $0) }
-        let health = JobHealth(summaries.flatMap(\.health.warnings) + notes).abridged(to: .max)
+        let health = JobHealth(summaries.flatMap(\.health.warnings) + self.inputWarnings + notes).abridged(to: .max)
         let jobs = summaries.map(Self.document)
         var detailed = jobs
         for (index, summary) in summaries.enumerated() where !summary.operators.isEmpty {
             detailed[index].stages = summary.operators
         }
+        let files = self.state.withLock { $0.files.isEmpty ? nil : $0.files }
         let short = failure.map { String($0.prefix(4_000)) }
         let candidates = [
-            ProgramResult(failure: failure, jobs: detailed, lines: lines),
+            ProgramResult(failure: failure, jobs: detailed, lines: lines, files: files),
+            ProgramResult(failure: failure, jobs: jobs, lines: lines, files: files),
             ProgramResult(failure: failure, jobs: jobs, lines: lines),
             ProgramResult(failure: short, jobs: jobs, lines: []),
             ProgramResult(failure: short, jobs: [], lines: []),

@@ -24,11 +24,22 @@ package struct ProgramResult: Codable, Hashable, Sendable {
         package var stages: [OperatorStatus]?
     }
 
+    /// The files of an input that are on the same nodes.
+    package struct Files: Codable, Hashable, Sendable {
+        package let input: String
+        package let nodes: [UInt32]
+        package let count: Int
+        package let bytes: Int64
+    }
+
     package let failure: String?
     package let jobs: [Job]
 
     /// The lines that the program printed and logged.
     package let lines: [String]
+
+    /// The input files of each node, or nil if the nodes are one machine with one file system.
+    package var files: [Files]?
 
     /// The end time in milliseconds since 1970, or nil in results from older versions.
     package var endedAt: Int64?

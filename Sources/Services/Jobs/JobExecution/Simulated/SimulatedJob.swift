@@ -142,10 +142,11 @@ package final class SimulatedJob {
             return Set(subtasks.map { self.state.fleet.place(of: SubtaskAttempt(subtask: $0, attempt: .first)) })
                 .sorted()
         }
-        let (splits, input) = self.ends.listSplits { _, stage in
+        let places: JobEnds.Places = { _, stage in
             let seeing = readers[stage].filter { _ in self.random.chance(percent: 50) }
             return isSplit && !seeing.isEmpty ? Set(seeing) : nil
         }
+        let (splits, input) = self.ends.listSplits(place: { _ in places })
         self.state.splits = splits
         self.state.step(input)
     }

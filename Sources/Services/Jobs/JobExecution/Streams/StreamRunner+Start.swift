@@ -52,7 +52,7 @@ extension StreamRunner {
 
     private func change(in found: [FoundSplit]) -> String? {
         let (known, sources) = (self.recovery.splits, self.job.endpoints.sources)
-        let added = found.filter { known[$0.name] == nil }
+        let added = found.filter { known[$0.formerName ?? $0.name] == nil }
         if let first = known.keys.min(), !found.isEmpty, added.count == found.count {
             return "none of the inputs recorded in the checkpoint, such as '\(sources.title(ofSplit: first))', was "
                 + "found under the same name, so all input was read from the beginning; use the earlier names to "

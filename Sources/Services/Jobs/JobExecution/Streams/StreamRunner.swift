@@ -215,7 +215,7 @@ struct StreamRunner {
 
     /// Returns the given split together with the position at which reading starts or resumes.
     private func assigned(_ split: FoundSplit) -> AssignedSplit {
-        let known = self.recovery.splits[split.name]
+        let known = self.recovery.splits[split.formerName ?? split.name]
         var assigned = AssignedSplit(
             split,
             position: known?.position ?? split.position,

@@ -66,6 +66,7 @@ struct JobRequestResponder: Sendable {
             case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))
             case .save(let job, let directory, let request):
                 give(self.savepoints.save(request, job: job, to: directory))
+            case .file(let request): self.files.serve(request, give)
             case .find(let inputs): self.files.find(inputs, give)
             case .hasDirectory(let path): self.files.find(directory: path, give)
             case .files(let order, let start): self.files.list(order, from: start, give)

@@ -30,7 +30,7 @@ package struct JobsLink: Sendable {
     /// The first byte of a request, which differs from those of the store's relay.
     private enum Tag: UInt8 {
         case query = 0x80
-        case command, ask, generations, supportsViews, makeGroup, identity, supportsLayers
+        case command, ask, generations, supportsViews, makeGroup, identity, supportsLayers, roster
     }
 
     private let send: Send
@@ -80,10 +80,31 @@ package struct JobsLink: Sendable {
     }
 
     private func ask(_ request: [UInt8], of node: ReplicaID, milliseconds: Int64) throws(ClusterError) -> [UInt8] {
+        try self.call(.ask, Self.address(node, milliseconds) + request)
+    }
+
+    private static func address(_ node: ReplicaID, _ milliseconds: Int64) -> [UInt8] {
         var writer = ByteWriter()
         writer.append(node)
         writer.append(UInt32(milliseconds))
-        return try self.call(.ask, writer.bytes + request)
+        return writer.bytes
+    }
+
+    /// Sends a request to a node without waiting; `receive` is called only if the node replies.
+    func post(
+        _ request: [UInt8],
+        to node: ReplicaID,
+        milliseconds: Int64,
+        receive: @escaping @Sendable ([UInt8]) -> Void
+    ) {
+        self.send([Tag.ask.rawValue] + Self.address(node, milliseconds) + request) { reply in
+            if var reply, reply.popLast() == 1 { receive(reply) }
+        }
+    }
+
+    /// Returns the members, of which those with the given labels are eligible, or nil if the node does not respond.
+    func roster(labels: NodeLabels) -> NodeRoster? {
+        try? NodeRoster(self.call(.roster, Array(labels.description.utf8)))
     }
 
     // MARK: The catalog
@@ -227,6 +248,9 @@ package struct JobsLink: Sendable {
             }
             let inner = Array(body.suffix(reader.count))
             node.post { $0.ask(inner, of: peer, .jobs, milliseconds: Int64(timeout), give) }
+        case .roster:
+            let labels = NodeLabels(text: String(decoding: body, as: UTF8.self)) ?? NodeLabels()
+            node.post { give(.success(NodeRoster(own: $0.id, $0.members, labels: labels).bytes)) }
         case let tag?:
             // tidy:allow bridges from the thread of a link
             Task {

@@ -66,6 +66,7 @@ enum NodeRequest: Hashable {
     case inspect(InspectionCommand)
     /// Returns the health of the jobs that the node manages.
     case health
+    case file(FileRequest)
 
     /// The maximum size of a read.
     ///
@@ -75,7 +76,7 @@ enum NodeRequest: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups, inspect, health, share
+            hasDirectory, history, load, startups, inspect, health, share, file
     }
 
     var bytes: [UInt8] {
@@ -120,6 +121,9 @@ enum NodeRequest: Hashable {
         case .history(let job):
             writer.write(Tag.history.rawValue)
             writer.write(job)
+        case .file(let request):
+            writer.write(Tag.file.rawValue)
+            request.write(to: &writer)
         case .load: writer.write(Tag.load.rawValue)
         case .health: writer.write(Tag.health.rawValue)
         case .startups: writer.write(Tag.startups.rawValue)
@@ -177,6 +181,7 @@ enum NodeRequest: Hashable {
             self = .save(job: try reader.read(), directory: try reader.readText(), request: try reader.read())
         case .log: self = .log(job: try reader.read())
         case .history: self = .history(job: try reader.read())
+        case .file: self = .file(try FileRequest(from: &reader))
         case .load: self = .load
         case .health: self = .health
         case .startups: self = .startups

@@ -105,20 +105,21 @@ final class FileInspector: Sendable {
 }
 
 /// A client that collects type inference results from the nodes that can see the input files.
-struct SpreadInspection {
+struct SpreadInspection: SpreadScanner {
     let input: FilePatterns
-    let workers: JobWorkers
-    let survey: FileSurvey
+    let files: ClusterFiles
 
-    /// Implements ``SpreadSource/evidence(of:_:local:noting:)``.
     func evidence(
         of splits: [Split],
         _ request: InspectionRequest,
         local: TableScan,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> TableEvidence? {
-        let own = self.workers.ownNode
-        let bySite = Dictionary(grouping: splits) { self.workers.nodes(seeing: $0.id) ?? [own] }
+        let own = try self.files.roster().own
+        // A node scans only plain paths, so this process reads the files that are named after their nodes.
+        let bySite = Dictionary(grouping: splits) { split -> Set<ReplicaID> in
+            NodePath(split.resource) == nil ? self.files.holders(of: split.resource) ?? [own] : [own]
+        }
         var evidence = TableEvidence()
         for (nodes, splits) in bySite {
             if nodes.contains(own) {
@@ -154,7 +155,7 @@ struct SpreadInspection {
     ) throws(ConnectorError) -> TableEvidence? {
         var hasOldNode = false
         for node in nodes {
-            switch self.survey.inspect(order, on: node, isCancelled: isCancelled) {
+            switch self.files.listings.inspect(order, on: node, isCancelled: isCancelled) {
             case .bytes(let bytes): if let evidence = TableEvidence(bytes: bytes) { return evidence }
             case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) reports: \(reason)")
             case .problem: hasOldNode = true

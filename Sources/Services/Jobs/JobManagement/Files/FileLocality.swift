@@ -61,24 +61,8 @@ struct FileLocality: Hashable, Sendable {
         }
     }
 
-    mutating func add(_ other: FileLocality) {
-        self.seeing.merge(other.seeing) { $1 }
-        self.blind.merge(other.blind) { $1 }
-    }
-
     /// Returns whether a node has responded.
     func knows(_ node: ReplicaID) -> Bool { self.seeing[node] != nil || self.blind[node] != nil }
-
-    /// Marks a node as unable to see the files if its fingerprints differ from the given ones.
-    ///
-    /// A nil fingerprint is unknown and matches any value.
-    mutating func refuse(othersThan contents: [UInt64?]) {
-        for (node, found) in self.seeing
-        where found.count != contents.count || zip(found, contents).contains(where: { $1 != nil && $0 != $1 }) {
-            self.seeing[node] = nil
-            self.blind[node] = "it has different files under the same paths"
-        }
-    }
 
     /// Returns the nodes whose files have the given fingerprints.
     func agreeing(with contents: [UInt64]) -> Set<ReplicaID> {
@@ -122,7 +106,7 @@ package struct InputLocality: Sendable {
         return rest
     }
 
-    /// The nodes that are eligible to run a stream, because they can see every input that is visible on any node.
+    /// The nodes that are preferred for a stream, because they can see every input that is visible on any node.
     ///
     /// Nodes that have not responded are used only if no other node qualifies. If none qualifies, all nodes are
     /// returned.
@@ -143,13 +127,16 @@ package struct InputLocality: Sendable {
     }
 
     /// The reason why the program cannot read all of its input, if any.
-    var problem: String? {
+    var problem: String? { self.unreadable ?? self.locality.lazy.compactMap { self.reasonForNothing($0) }.first }
+
+    /// The report of a node that has matching files and cannot read them, if any.
+    var unreadable: String? {
         for locality in self.locality {
             for (node, visibility) in locality.sorted(by: { $0.key < $1.key }) {
                 if case .unreadable(let reason) = visibility { return "node \(node) reports: \(reason)" }
             }
         }
-        return self.locality.lazy.compactMap { self.reasonForNothing($0) }.first
+        return nil
     }
 
     /// Returns the reason why no node can see an input, or nil if some node can or might see it.
@@ -169,19 +156,6 @@ package struct InputLocality: Sendable {
         guard var input = seen.first else { return nil }
         input.patterns = seen.flatMap(\.patterns)
         return input
-    }
-
-    /// The reason why a SQL job cannot be accepted, if only some nodes can access one of its inputs.
-    ///
-    /// Any node may become the manager of the job, and must then be able to plan it.
-    package var objectionToQuery: String? {
-        for (input, locality) in zip(self.inputs, self.locality) where locality.values.contains(.seen) {
-            let blind = locality.filter { $0.value != .seen }.keys.sorted()
-            guard !blind.isEmpty else { continue }
-            return "node\(blind.count == 1 ? "" : "s") \(blind.list) cannot access '\(input.summary)'; "
-                + SharedInput.advice
-        }
-        return nil
     }
 
     /// The warnings for the user who submits the program, one sentence each.

@@ -1,26 +1,24 @@
-package import ClusterService
 internal import ConnectorKit
-package import CoreTypes
-package import JobExecution
-package import JobsCore
+internal import CoreTypes
+internal import JobExecution
 internal import Platform
 internal import Synchronization
 
 /// A client that asks nodes which files they can see.
-package struct FileSurvey: Sendable {
-    private let node: ClusterNode
+struct FileSurvey: Sendable {
+    private let link: JobsLink
 
     /// Returns whether a node's reply is still needed.
     let isAwaited: @Sendable (ReplicaID) -> Bool
     private let clock = SystemMonotonicClock()
 
     /// The timeout for requests that a node can serve without listing many files.
-    private static let quickMilliseconds: Int64 = 2_000
+    static let quickMilliseconds: Int64 = 2_000
 
     /// The timeout for requests whose replies are essential to the job.
     ///
     /// It is longer than the time needed to declare a frozen node down.
-    private static let listMilliseconds: Int64 = 60_000
+    static let listMilliseconds: Int64 = 60_000
 
     /// The delay before a request is first resent, because requests and replies can be lost.
     ///
@@ -43,12 +41,10 @@ package struct FileSurvey: Sendable {
     /// Creates a client.
     ///
     /// `isAwaited` returns whether to keep waiting for a node's reply, and returns false once the node is down.
-    package init(_ node: ClusterNode, isAwaited: @escaping @Sendable (ReplicaID) -> Bool = { _ in true }) {
-        self.node = node
+    init(_ link: JobsLink, isAwaited: @escaping @Sendable (ReplicaID) -> Bool = { _ in true }) {
+        self.link = link
         self.isAwaited = isAwaited
     }
-
-    // MARK: Blocking calls
 
     /// The replies received so far.
     private final class Replies: Sendable {
@@ -60,7 +56,7 @@ package struct FileSurvey: Sendable {
     }
 
     /// Resends a request until every node has replied, gone down or been silent for `milliseconds`.
-    private func ask(
+    func ask(
         _ request: NodeRequest,
         of nodes: [ReplicaID],
         milliseconds: Int64 = Self.quickMilliseconds
@@ -87,15 +83,12 @@ package struct FileSurvey: Sendable {
     }
 
     private func post(_ request: [UInt8], to nodes: [ReplicaID], milliseconds: Int64, _ replies: Replies) {
-        self.node.post { own in
-            for node in nodes {
-                own.ask(request, of: node, .jobs, milliseconds: milliseconds) { result in
-                    guard let bytes = try? result.get() else { return }
-                    let reply = (try? NodeReply(bytes)) ?? .problem("it sent an unexpected response")
-                    guard reply != .working else { return replies.workingAt.withLock { $0[node] = self.clock.now } }
-                    replies.replies.withLock { $0[node] = reply }
-                    replies.wakeup.signal()
-                }
+        for node in nodes {
+            self.link.post(request, to: node, milliseconds: milliseconds) { bytes in
+                let reply = (try? NodeReply(bytes)) ?? .problem("it sent an unexpected response")
+                guard reply != .working else { return replies.workingAt.withLock { $0[node] = self.clock.now } }
+                replies.replies.withLock { $0[node] = reply }
+                replies.wakeup.signal()
             }
         }
     }
@@ -150,7 +143,7 @@ package struct FileSurvey: Sendable {
         on node: ReplicaID,
         isCancelled: @escaping @Sendable () -> Bool
     ) -> NodeReply? {
-        let survey = FileSurvey(self.node) { self.isAwaited($0) && !isCancelled() }
+        let survey = FileSurvey(self.link) { self.isAwaited($0) && !isCancelled() }
         return survey.ask(.inspect(order), of: [node], milliseconds: Self.listMilliseconds)[node]
     }
 
@@ -192,51 +185,6 @@ package struct FileSurvey: Sendable {
         }
         let count = min(last.count, Self.sampleCount)
         return (0..<count).map { splits[last[count == 1 ? 0 : $0 * (last.count - 1) / (count - 1)]] }
-    }
-
-    // MARK: Asynchronous calls
-
-    /// Returns the visibility of a program's inputs on the nodes.
-    package func locality(of program: ProgramReview, among nodes: [ReplicaID]) async -> InputLocality {
-        let inputs = program.inputs
-        guard !inputs.isEmpty else { return InputLocality([], nodes: nodes, replies: [:]) }
-        let request = NodeRequest.find(inputs).bytes
-        let replies = await self.node.ask(request, of: nodes, .jobs, milliseconds: Self.quickMilliseconds)
-        return InputLocality(inputs, nodes: nodes, replies: replies.compactMapValues { try? NodeReply($0) })
-    }
-
-    /// The result of requesting a job's output.
-    package enum Results: Sendable {
-        case page(JobOutput.Page)
-        /// The node that should have the output does not, and the value explains why.
-        case missing(String)
-        /// No node responded.
-        case silence
-    }
-
-    /// Returns a page of a job's output.
-    ///
-    /// The page is requested from the node that ran the program or from the job's manager, which may be the only node
-    /// that
-    /// can see the output. `byteCount` is the size of a batch job's output, or nil for a stream.
-    package func results(
-        of job: JobCatalog.Job,
-        in directory: String,
-        holding byteCount: Int64?,
-        from place: JobOutput.Place
-    ) async -> Results {
-        let request = NodeRequest.results(directory, holding: byteCount, from: place).bytes
-        var results = Results.silence
-        for target in [byteCount == nil ? job.workers.first : nil, job.manager].compactMap(\.self) {
-            let reply = try? await self.node.ask(request, of: target, .jobs, milliseconds: Self.quickMilliseconds)
-            switch reply.flatMap({ try? NodeReply($0) }) {
-            case .page(let lines, let next):
-                if let next = JobOutput.Place(next) { return .page(JobOutput.Page(lines: lines, next: next)) }
-            case .unseen(let reason): results = .missing("node \(target) reports: \(reason)")
-            default: continue
-            }
-        }
-        return results
     }
 }
 

@@ -42,6 +42,12 @@ final class FileViewer: Sendable {
     /// The thread for quick requests.
     private let quickThread: WorkThread
 
+    private let service: (any FileService)?
+
+    /// The threads that read and follow files for other nodes, which start with the first such request.
+    private let readers = Mutex<(threads: [WorkThread], turn: Int, isClosed: Bool)>(([], 0, false))
+    private static let readerCount: Int = 4
+
     private let state = Mutex(State())
     private let clock = SystemMonotonicClock()
 
@@ -62,6 +68,7 @@ final class FileViewer: Sendable {
 
     init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
         self.connectors = connectors
+        self.service = connectors.makeFileService()
         self.inspector = try FileInspector(connectors)
         self.lister = try WorkThread(name: "weir-lists")
         self.quickThread = try WorkThread(name: "weir-looks")
@@ -71,6 +78,24 @@ final class FileViewer: Sendable {
         self.inspector.close()
         self.lister.close()
         self.quickThread.close()
+        for thread in self.readers.withLock({ exchange(&$0, with: ([], 0, true)).threads }) { thread.close() }
+    }
+
+    func serve(_ request: FileRequest, _ give: @escaping @Sendable (NodeReply) -> Void) {
+        guard let service else { return give(.problem("this build has no connector for files")) }
+        let work: @Sendable () -> Void = { give(request.reply(from: service)) }
+        if case .probe = request { return self.quickThread.post(work) }
+        self.readers.withLock { readers in
+            if readers.threads.count < Self.readerCount, !readers.isClosed,
+                let thread = try? WorkThread(name: "weir-files")
+            {
+                readers.threads.append(thread)
+            }
+            // The sender repeats a request that gets no reply.
+            guard !readers.threads.isEmpty else { return }
+            readers.turn = (readers.turn + 1) % readers.threads.count
+            readers.threads[readers.turn].post(work)
+        }
     }
 
     /// Checks in the background whether this node can see the inputs.
@@ -212,6 +237,7 @@ final class FileViewer: Sendable {
 
     /// Drops the listings that are no longer being fetched.
     func dropOldLists() {
+        self.service?.expire()
         let now = self.clock.now
         self.state.withLock { state in
             state.lists.removeAll { now - $0.usedAt > Self.keptFor }

@@ -1,60 +1,37 @@
 internal import CoreTypes
-internal import Synchronization
+internal import JobsCore
 
-/// The sets of nodes ("sites") that hold a program's input files.
+/// The sets of nodes ("sites") on which the runs of a job have found its files.
 ///
-/// They are recorded in the log in case the job's manager fails together with a node that holds some of the files.
-/// Otherwise the next run would silently read fewer files.
-final class InputSites: Sendable {
-    private struct State {
-        var found: Set<Set<ReplicaID>> = []
-        var missing: [ReplicaID]?
+/// The job's catalog entry lists them among its outputs, so that a later run waits for a node that is down.
+struct InputSites: Hashable {
+    private var sites: Set<Set<UInt32>>
+
+    private static let prefix: String = "weir-sites "
+
+    /// The number of nodes in all sites above which no more are recorded, because the entry's size is limited.
+    private static let nodeLimit: Int = 512
+
+    init(lines: [String], released: [[ReplicaID]] = []) {
+        let texts = lines.filter { $0.hasPrefix(Self.prefix) }.flatMap { $0.split(separator: " ").dropFirst() }
+        self.sites = Set(texts.map { Set($0.split(separator: ",").compactMap { UInt32($0) }) })
+            .union(released.map { Set($0.map(\.node)) })
     }
 
-    /// The node sets that held the previous run's input files.
-    ///
-    /// At least one node in each set must be up before this run lists its input.
-    private let known: [[ReplicaID]]
-    private let state = Mutex(State())
+    init(of job: JobCatalog.Job) { self.init(lines: job.outputs, released: job.sites) }
 
-    /// The maximum number of node sets to record.
-    ///
-    /// The limit is exceeded only if files are being added and removed.
-    private static let sitesLimit = 64
-
-    init(known: [[ReplicaID]]) {
-        self.known = known
-    }
-
-    /// The node sets to record in the log.
-    ///
-    /// They include the previous run's sets, because later jobs of the program may read from those nodes.
-    var all: [[ReplicaID]] {
-        let found = self.state.withLock { $0.found }.union(self.known.map { Set($0) }).map { $0.sorted() }
-        return found.sorted { $0.lexicographicallyPrecedes($1) }
-    }
-
-    func add(_ sites: [Set<ReplicaID>]) {
-        self.state.withLock { state in
-            for site in sites where state.found.count < Self.sitesLimit { state.found.insert(site) }
+    /// Adds sites, and returns the line that records those that are new.
+    mutating func add(_ found: [Set<UInt32>]) -> String? {
+        var texts: [String] = []
+        for site in found.sorted(by: { $0.count < $1.count })
+        where self.sites.reduce(site.count, { $0 + $1.count }) <= Self.nodeLimit && self.sites.insert(site).inserted {
+            texts.append(site.sorted().map { "\($0)" }.joined(separator: ","))
         }
+        return texts.isEmpty ? nil : Self.prefix + texts.joined(separator: " ")
     }
 
-    /// Returns whether at least one node is up in each node set that held the previous run's input.
-    ///
-    /// A replacement node qualifies, regardless of where its files came from.
-    func isComplete(among nodes: [ReplicaID]) -> Bool {
-        let up = Set(nodes.map(\.node))
-        let missing = self.known.first { site in !site.contains { up.contains($0.node) } }
-        self.state.withLock { $0.missing = missing }
-        return missing == nil
-    }
-
-    /// A human-readable description of the nodes that the run is waiting for, if any.
-    var want: String? {
-        self.state.withLock { $0.missing }.map { nodes in
-            "is waiting for \(nodes.count == 1 ? "node" : "one of nodes") \(nodes.list): some of its input is stored only "
-                + "there"
-        }
+    /// Returns the nodes of the sites in which no node is present.
+    func unavailable(present: Set<UInt32>) -> Set<UInt32> {
+        Set(self.sites.filter { $0.isDisjoint(with: present) }.joined())
     }
 }

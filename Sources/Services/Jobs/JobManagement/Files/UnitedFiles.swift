@@ -66,15 +66,7 @@ struct UnitedFiles: Sendable {
             }
             for split in file.splits {
                 self.siteIndices.append(site)
-                self.splits.append(
-                    Split(
-                        id: SplitID(rawValue: self.splits.count),
-                        resource: split.resource,
-                        start: split.start,
-                        end: split.end,
-                        weightBytes: split.weightBytes
-                    )
-                )
+                self.splits.append(split.renumbered(self.splits.count))
             }
         }
     }
@@ -82,13 +74,18 @@ struct UnitedFiles: Sendable {
     /// Returns the index in `sites` of the node set that holds the given split's file.
     func site(of split: Int) -> Int { self.siteIndices[split] }
 
-    /// Returns the splits of all files that are stored on the given set of nodes.
-    func splits(of site: Int) -> [Split] { zip(self.splits, self.siteIndices).filter { $1 == site }.map(\.0) }
+    /// The splits of each site.
+    var splitsBySite: [[Split]] {
+        zip(self.splits, self.siteIndices).reduce(into: self.sites.map { _ in [] }) { $0[$1.1].append($1.0) }
+    }
+
+    /// Whether at least two nodes have files, and not the same ones.
+    var isSpread: Bool { Set(self.sites).count > 1 }
 
     /// Adds nodes to the node set at the given index, because they have the same files.
     mutating func add(_ nodes: Set<ReplicaID>, to site: Int) { self.sites[site].formUnion(nodes) }
 
-    private static let partPrefix = "part-"
+    private static let partPrefix = "part-000"
 
     /// A job output directory that contains part files from different runs on different nodes, if there is one.
     var dividedOutput: (directory: String, nodes: [ReplicaID])? {
@@ -97,6 +94,7 @@ struct UnitedFiles: Sendable {
         for (split, site) in zip(self.splits, self.siteIndices) {
             guard let slash = split.resource.utf8.lastIndex(of: UInt8(ascii: "/")) else { continue }
             let name = split.resource[split.resource.index(after: slash)...]
+            // A job pads the numbers of its parts, unlike a user who names files part-1 and part-2.
             guard name.hasPrefix(Self.partPrefix) else { continue }
             let directory = split.resource[..<slash]
             let nodes = known[directory] ?? self.sites[site]
@@ -138,7 +136,7 @@ struct UnitedFiles: Sendable {
     }
 }
 
-/// An assignment of a job's workers to nodes that lets every input file be read by at least one worker.
+/// An assignment of a job's workers to nodes that puts a reader beside as many input files as possible.
 struct SitePlan: Hashable, Sendable {
     /// The node of each worker, by worker index.
     private(set) var nodes: [ReplicaID] = []
@@ -148,9 +146,6 @@ struct SitePlan: Hashable, Sendable {
 
     /// For each group of co-located files, the indices of the workers that can read them, or nil if all can.
     private(set) var places: [Set<Int>?] = []
-
-    /// The number of readers needed so that every file is visible to at least one of them.
-    private(set) var neededCount = 1
 
     /// Assigns workers to nodes.
     ///
@@ -169,7 +164,6 @@ struct SitePlan: Hashable, Sendable {
         } else {
             let order = seeing.sorted()
             let chosen = Self.cover(sites, with: order)
-            self.neededCount = chosen.count
             let turn = chosen + order.filter { !chosen.contains($0) }
             self.nodes = (0..<workerCount).map { turn[$0 % turn.count] }
         }

@@ -348,7 +348,7 @@ package final class JobManager: NodeService {
     }
 
     package func changed(_ members: [ClusterMember]) {
-        self.workers.present(members.workers)
+        self.workers.present(members.workers, absent: members.workers(arePresent: false))
         for case let run as StreamProgramRun in self.state.withLock({ $0.runs }).values { run.nodesChanged() }
     }
 

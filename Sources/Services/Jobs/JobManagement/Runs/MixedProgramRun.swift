@@ -48,8 +48,6 @@ final class MixedProgramRun: ManagedRun {
 
     var workerCount: Int? { self.streams.workerCount }
 
-    var sites: [[ReplicaID]] { self.topLevel.sites }
-
     var progress: JobProgressReport? {
         guard let streams = self.streams.progress else { return nil }
         let parts = [streams.situation] + self.topLevel.activities

@@ -20,32 +20,23 @@ final class ProgramMembers: Sendable {
         var shares: [CheckpointShare] = []
     }
 
-    private struct Request {
-        let number: UInt64
-        let worker: WorkerID
-        let manager: ManagerAddress
-        let reply: @Sendable (ProgramCommand) -> Void
-    }
-
     private struct State {
         var layout: Layout
         var running: [UInt64: any LaunchedWorker] = [:]
 
-        /// The nodes that have the files of each batch job, or nil while they are being asked.
-        var readers: [(token: JobToken, nodes: Set<ReplicaID>?)] = []
-        var waiting: [Request] = []
+        /// The placement of each batch job, or nil if the program runs a release that lists only its own node's files.
+        var readers: [(token: JobToken, placement: InputPlacement?)] = []
     }
 
     private let job: UInt64
-    private let node: ClusterNode
     private let workers: ClusterWorkers
     private let state: Mutex<State>
 
-    /// The number of batch jobs whose nodes are remembered; those of an older one are asked again.
+    /// The number of batch jobs whose nodes are remembered; the program repeats them before each request.
     private static let readersLimit = 256
 
-    init(of job: UInt64, on node: ClusterNode, _ workers: ClusterWorkers, needs: NodeNeeds) {
-        (self.job, self.node, self.workers) = (job, node, workers)
+    init(of job: UInt64, _ workers: ClusterWorkers, needs: NodeNeeds) {
+        (self.job, self.workers) = (job, workers)
         self.state = Mutex(State(layout: Layout(needs: needs)))
     }
 
@@ -53,34 +44,12 @@ final class ProgramMembers: Sendable {
 
     func update(_ change: (inout Layout) -> Void) { self.state.withLock { change(&$0.layout) } }
 
-    /// Finds the nodes for the workers of a batch job, whose requests wait meanwhile.
-    func noteReading(_ token: JobToken, inputs: [FilePatterns]) {
-        let layout = self.state.withLock { state -> Layout? in
-            guard !state.readers.contains(where: { $0.token == token }) else { return nil }
-            state.readers = state.readers.suffix(Self.readersLimit - 1) + [(token, nil)]
-            return state.layout
+    /// Records where the workers of a batch job must run.
+    func noteReading(_ token: JobToken, _ placement: InputPlacement?) {
+        self.state.withLock { state in
+            guard !state.readers.contains(where: { $0.token == token }) else { return }
+            state.readers = state.readers.suffix(Self.readersLimit - 1) + [(token, placement)]
         }
-        guard let layout, let home = layout.home else { return }
-        let candidates = self.workers.nodes.meeting(layout.needs).map(\.id)
-        let survey = FileSurvey(self.node) { [workers] node in workers.nodes.contains { $0.id == node } }
-        do {
-            try DetachedThread.start(name: "weir-survey") {
-                self.start(token, on: survey.nodes(sharing: inputs, with: home, among: candidates))
-            }
-        } catch {
-            self.start(token, on: [home])
-        }
-    }
-
-    private func start(_ token: JobToken, on nodes: Set<ReplicaID>) {
-        let requests = self.state.withLock { state in
-            for index in state.readers.indices where state.readers[index].token == token {
-                state.readers[index].nodes = nodes
-            }
-            defer { state.waiting.removeAll { $0.manager.token == token } }
-            return state.waiting.filter { $0.manager.token == token }
-        }
-        for request in requests { self.launch(request) }
     }
 
     func request(
@@ -89,24 +58,14 @@ final class ProgramMembers: Sendable {
         _ manager: ManagerAddress,
         _ reply: @escaping @Sendable (ProgramCommand) -> Void
     ) {
-        self.launch(Request(number: number, worker: worker, manager: manager, reply: reply))
-    }
-
-    private func launch(_ request: Request) {
-        let found = self.state.withLock { state -> (layout: Layout, isBatch: Bool)? in
-            guard let reader = state.readers.first(where: { $0.token == request.manager.token }) else {
-                return (state.layout, false)
-            }
-            guard let nodes = reader.nodes else {
-                state.waiting.append(request)
-                return nil
-            }
-            var layout = state.layout
-            layout.needs.seeing = nodes
-            return (layout, true)
+        var (layout, reader) = self.state.withLock { ($0.layout, $0.readers.first { $0.token == manager.token }) }
+        guard let home = layout.home else { return }
+        let (place, isBatch) = (worker.place, reader != nil)
+        if isBatch {
+            layout.needs.seeing = reader?.placement == nil ? [home] : reader?.placement?.allowed.dropFirst(place).first
         }
-        guard let (layout, isBatch) = found, let home = layout.home else { return }
-        let (place, candidates) = (request.worker.place, self.workers.nodes.meeting(layout.needs).map(\.id))
+        let candidates = self.workers.nodes.meeting(layout.needs).map(\.id)
+        let planned = reader?.placement?.nodes.dropFirst(place).first
         // A stream has fewer workers than it was granted if its parallelism is lower.
         let count =
             layout.shares.count > place && !isBatch ? min(layout.shares.count, layout.workerCount) : layout.workerCount
@@ -116,32 +75,28 @@ final class ProgramMembers: Sendable {
             candidates: candidates,
             shares: isBatch ? [] : layout.shares
         )
-        let worker = self.workers.launchMember(
-            request.worker,
+        // The first worker of a stream is the program's own process, but that of a batch job goes where its files are.
+        let usual: ReplicaID? =
+            nodes.isEmpty ? nil : candidates.contains(nodes[place]) ? nodes[place] : candidates.first
+        let launched = self.workers.launchMember(
+            worker,
             of: self.job,
             on: layout.needs,
-            at: nodes.isEmpty ? nil : nodes[place],
-            manager: request.manager
+            at: candidates.first { $0 == planned } ?? usual,
+            manager: manager
         ) { end in
-            self.state.withLock { $0.running[request.number] = nil }
-            request.reply(.workerEnded(request.number, how: end.text))
+            self.state.withLock { $0.running[number] = nil }
+            reply(.workerEnded(number, how: end.text))
         }
-        self.state.withLock { $0.running[request.number] = worker }
+        self.state.withLock { $0.running[number] = launched }
     }
 
-    func release(_ number: UInt64) {
-        let (worker, unstarted) = self.state.withLock { state in
-            defer { state.waiting.removeAll { $0.number == number } }
-            return (state.running.removeValue(forKey: number), state.waiting.first { $0.number == number })
-        }
-        worker?.end()
-        unstarted?.reply(.workerEnded(number, how: "was cancelled before it started"))
-    }
+    func release(_ number: UInt64) { self.state.withLock { $0.running.removeValue(forKey: number) }?.end() }
 
     /// Terminates all workers, because the process that requested them has exited.
     func dismissAll() {
         let running = self.state.withLock { state in
-            (state.readers, state.waiting) = ([], [])
+            state.readers = []
             return exchange(&state.running, with: [:]).values.map { $0 }
         }
         for worker in running { worker.end() }

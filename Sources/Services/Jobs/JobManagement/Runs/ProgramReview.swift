@@ -33,5 +33,8 @@ package struct ProgramReview: Sendable {
     /// The files that the program's jobs read, as far as they are known before it runs.
     package var inputs: [FilePatterns] = []
 
+    /// The paths that they write.
+    package var outputs: [String] = []
+
     package init() {}
 }

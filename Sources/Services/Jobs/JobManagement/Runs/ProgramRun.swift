@@ -30,7 +30,7 @@ protocol ManagedRun: Sendable {
     /// The number of worker processes for each job of the program, or nil until it has been decided.
     var workerCount: Int? { get }
 
-    /// The groups of nodes that hold the input files, for files that are not available on every node.
+    /// The nodes on which a run of an earlier release has found the input files.
     var sites: [[ReplicaID]] { get }
 
     /// The run's progress, or nil if there is nothing to add to the job's catalog entry.
@@ -71,7 +71,7 @@ final class ProgramRun: ManagedRun {
 
     /// The nodes that hosted the previous run's workers, by worker index.
     private let before: [ReplicaID]
-    private let inputSites: InputSites
+    let sites: [[ReplicaID]]
     private let catalog: CatalogClient
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
@@ -100,7 +100,7 @@ final class ProgramRun: ManagedRun {
         self.streams = streams
         self.isOnTrial = job.handover != nil && streams == nil
         self.before = job.workers
-        self.inputSites = InputSites(known: job.sites)
+        self.sites = job.sites
         self.job = job.withoutNodes
         self.catalog = CatalogClient(node: node, job: job.id)
         self.runner = runner
@@ -112,34 +112,31 @@ final class ProgramRun: ManagedRun {
 
     var workerCount: Int? { self.state.withLock { $0.workerCount } }
 
-    var sites: [[ReplicaID]] { self.inputSites.all }
-
     func cancel() { self.finish(.asked) }
 
     func abandon() { self.finish(.abandoned) }
 
     var progress: JobProgressReport? {
         let startup = self.startup
-        guard self.inputSites.want == nil, let report = self.state.withLock({ $0.report }) else {
+        guard let report = self.state.withLock({ $0.report }) else {
             return startup.map {
-                JobProgressReport(situation: self.inputSites.want ?? $0.reason, streams: [], startup: $0)
+                JobProgressReport(situation: $0.reason, streams: [], startup: $0)
             }
         }
-        let want = self.workers.want(of: self.job.id).map { "; a worker is waiting for \($0)" } ?? ""
+        let want = self.workers.want(of: self.job.id).map { "a worker is waiting for \($0)" }
         let problem = self.state.withLock { $0.problem }.map { "is retrying after a failure: \($0)" }
         var batches = report.batches
-        let retry = self.retries.problem
+        let retry = self.retries.problem ?? want
         for index in batches.indices where retry != nil { batches[index].retryProblem = retry }
-        var situation = problem ?? (report.situation + want)
-        if batches.isEmpty, let retry { situation += "; \(retry)" }
+        let situation = (problem ?? report.situation) + (retry.map { "; \($0)" } ?? "")
         return JobProgressReport(situation: situation, streams: [], batches: batches, startup: startup)
     }
 
     /// The reason why the program has not started yet, or nil once it has started or the run has ended.
     var startup: JobStartup? {
-        if let want = self.inputSites.want { return JobStartup(want) }
         let (report, isOver, registersActors) = self.state.withLock { ($0.report, $0.isOver, $0.registersActors) }
         guard let report else { return isOver ? nil : JobStartup("is preparing its program") }
+        if let retry = self.retries.problem, !registersActors, report.batches.isEmpty { return JobStartup(retry) }
         guard registersActors, !self.hasStarted(report) else { return nil }
         return JobStartup(
             report.isDeployed ? "is evaluating its top-level code" : "has not registered its actors and services yet"
@@ -162,7 +159,9 @@ final class ProgramRun: ManagedRun {
     /// Descriptions of what the program's top-level code is currently doing, apart from running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
-        return [report?.actorActivity, problem.map { "its top-level code is being retried: \($0)" }].compactMap(\.self)
+        return [
+            report?.actorActivity, self.retries.problem, problem.map { "its top-level code is being retried: \($0)" },
+        ].compactMap(\.self)
     }
 
     private func finish(_ end: End) {
@@ -239,7 +238,6 @@ final class ProgramRun: ManagedRun {
             return end(.failed, "the program does not compile on this node; run the same version of weir on all nodes")
         }
         self.state.withLock { $0.registersActors = program?.definesActors == true && self.job.program.job.isEmpty }
-        self.waitForInput()
         var attempt: ProgramAttempt
         do {
             attempt = try self.makeAttempt(epoch)
@@ -280,26 +278,22 @@ final class ProgramRun: ManagedRun {
         return self.state.withLock { $0.end == nil }
     }
 
-    /// The interval between polls for available nodes.
-    private static let pollMilliseconds: Int64 = 500
-
-    /// Waits until the nodes that hold the previous run's input are up.
-    ///
-    /// A run that takes over a job must read the same files.
-    private func waitForInput() {
-        let needs = NodeNeeds(labels: self.job.program.labels)
-        while self.state.withLock({ $0.end == nil }),
-            !self.inputSites.isComplete(among: self.workers.nodes.meeting(needs).map(\.id))
-        {
-            self.wakeup.wait(milliseconds: Self.pollMilliseconds)
-        }
-    }
-
     /// Runs a checked program, or the statements of a SQL job if `program` is nil.
     private func run(_ program: Program?, _ attempt: ProgramAttempt, _ report: ProgramReport) -> RunOutcome {
         let directory = self.catalog.node.configuration.directory
         PrintedOutput.removeOldest(in: directory)
-        let connectors = self.retries.run { self.runner.connectors(for: self.job.program.runParameters) }
+        let link = JobsLink(self.catalog.node)
+        let use = ClusterFiles.Use.program(report, link.ownJob(self.job.id, epoch: attempt.epoch))
+        let files = self.retries.run {
+            ClusterFiles(link, for: use, labels: self.job.program.labels, before: self.before) {
+                self.state.withLock { $0.end == nil }
+            }
+        }
+        var attempt = attempt
+        attempt.cluster.files = files
+        let connectors = self.retries.run {
+            files.connecting { self.runner.connectors(for: self.job.program.runParameters) }
+        }
         let printing = PrintedOutput(connectors, of: self.job.id, in: directory)
         let local =
             program.map { self.runner.prepare($0, attempt, connectors: printing, observer: report) }
@@ -310,12 +304,12 @@ final class ProgramRun: ManagedRun {
             return state.end != nil
         }
         if wasEnded { local.cancel() }
-        return local.run()
+        let outcome = local.run()
+        return files.wasInterrupted ? .cancelled : outcome
     }
 
     private func makeAttempt(_ epoch: UInt64) throws(PeerRefusal) -> ProgramAttempt {
-        let parameters = self.job.program.runParameters
-        let survey = FileSurvey(self.catalog.node) { [workers] node in
+        let survey = FileSurvey(JobsLink(self.catalog.node)) { [workers] node in
             self.state.withLock { $0.end == nil }
                 && (node == workers.id || workers.nodes.contains { $0.id == node })
         }
@@ -327,13 +321,17 @@ final class ProgramRun: ManagedRun {
         )
         // Count only the machines that have input to read.
         let nodes = self.workers.nodes.filter { locality.seeingAny.contains($0.id) }
-        let wanted = self.job.program.settings.workerCount ?? max(1, nodes.count)
+        // A job whose input is spread may wait for the nodes that are down, and then needs a worker on each.
+        let awaited = self.job.program.isSQL || !files.inputs.isEmpty ? self.workers.absentNodes.with(needs.labels) : []
+        let hosts = Set(nodes.map(\.host))
+        let wanted =
+            self.job.program.settings.workerCount ?? max(1, nodes.count + awaited.count { !hosts.contains($0.host) })
         needs.seeing = Set(locality.seeingAny)
         let workerCount = self.workers.count(wanted: wanted, on: needs)
         needs.seeing = nil
         self.state.withLock { $0.workerCount = workerCount }
         var cluster = ClusterRunOptions(
-            launcher: self.makeWorkers(on: needs, count: workerCount, readerCount: workerCount),
+            launcher: JobWorkers(of: self.job.id, on: needs, before: self.before, self.workers),
             host: self.workers.host,
             machineCount: min(nodes.machineCount, workerCount),
             security: try self.workers.security,
@@ -345,63 +343,13 @@ final class ProgramRun: ManagedRun {
         cluster.place = "node \(self.workers.id)"
         cluster.outputID = "job-\(self.job.id)-\(self.job.program.submittedAt ?? 0)"
         cluster.streams = self.streams
-        cluster.files = { [needs, parameters] call, source, outputs, readerCount in
-            guard let input = FilePatterns(call), !input.parts.isEmpty else { return nil }
-            let workers = self.makeWorkers(on: needs, count: workerCount, readerCount: readerCount)
-            let source = ClusterFiles(
-                input,
-                source,
-                self.runner.connectors(for: parameters),
-                for: workers,
-                survey: survey,
-                sites: self.inputSites,
-                outputs: outputs
-            )
-            return LocatedInput(source: source, launcher: workers, places: { workers.places(of: $0) })
-        }
         cluster.restartLimit = self.job.program.restart.limit.map { Int($0) }
         return ProgramAttempt(
             job: self.job.id,
             epoch: epoch,
             submission: self.job.program,
             workerCount: workerCount,
-            cluster: cluster,
-            sharedInputLauncher: { [needs] inputs throws(ConnectorError) in
-                try self.makeWorkers(on: needs, count: workerCount, reading: inputs, survey)
-            }
-        )
-    }
-
-    /// Creates a worker launcher that uses only nodes with the same input files as this one.
-    private func makeWorkers(
-        on needs: NodeNeeds,
-        count: Int,
-        reading inputs: [FilePatterns],
-        _ survey: FileSurvey
-    ) throws(ConnectorError) -> JobWorkers {
-        let connectors = self.runner.connectors(for: self.job.program.runParameters)
-        let candidates = self.workers.nodes.meeting(needs).map(\.id)
-        let seeing = try SharedInput(connectors: connectors, survey: survey, ownNode: self.workers.id)
-            .nodes(reading: inputs, among: candidates)
-        guard candidates.isEmpty || !seeing.isEmpty else {
-            let message = "none of the nodes that may run the job can access its input; \(SharedInput.advice)"
-            throw ConnectorError(.user, retry: .never, message)
-        }
-        var needs = needs
-        // Files that are visible on all nodes may be on a shared file system, so nodes that join later may see them
-        // too.
-        if seeing.count < candidates.count { needs.seeing = seeing }
-        return self.makeWorkers(on: needs, count: count, readerCount: count)
-    }
-
-    private func makeWorkers(on needs: NodeNeeds, count: Int, readerCount: Int) -> JobWorkers {
-        JobWorkers(
-            of: self.job.id,
-            on: needs,
-            count: count,
-            readerCount: readerCount,
-            before: self.before,
-            self.workers
+            cluster: cluster
         )
     }
 

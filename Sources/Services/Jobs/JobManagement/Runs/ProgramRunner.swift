@@ -52,12 +52,7 @@ package struct ProgramAttempt: Sendable {
     package let epoch: UInt64
     package let submission: JobSubmission
     package let workerCount: Int
-    package let cluster: ClusterRunOptions
-
-    /// A function that returns a worker launcher restricted to nodes with the same input files as this one.
-    ///
-    /// It throws an error if a node has different files. SQL jobs use it, because any worker may read any split.
-    package let sharedInputLauncher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
+    package internal(set) var cluster: ClusterRunOptions
     package internal(set) var trace: SpanParent?
 
     /// The identifiers of the sink outputs that earlier runs wrote and that this run may overwrite.
@@ -73,6 +68,12 @@ package struct ProgramFiles {
 
     /// The output directories of the program's jobs.
     package let outputs: [String]
+
+    /// The local directories that the program's streams write.
+    package var streamOutputs: [String] = []
+
+    /// Whether an input file could not be opened, so that the outputs are not known.
+    package var isIncomplete: Bool = false
 
     package init(inputs: [FilePatterns], outputs: [String]) {
         self.inputs = inputs

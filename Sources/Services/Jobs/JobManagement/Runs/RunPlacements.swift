@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import JobsCore
 internal import Synchronization
 
-/// A recorder that writes the locations of each run's workers and input to the log.
+/// A recorder that writes the locations of each run's workers to the log.
 ///
 /// A node that takes over the job uses them to find the data that the workers stored.
 final class RunPlacements: Sendable {

@@ -18,19 +18,19 @@ extension StreamProgramRun {
 }
 
 extension ProgramRunner {
-    /// Returns the input files of a job's streams, and reports the external systems for which their planning waits.
-    func inputs(
-        of job: JobCatalog.Job,
+    /// Returns the files of a job's streams, and reports the external systems for which their planning waits.
+    func files(
+        ofStreams job: JobCatalog.Job,
         isWanted: @escaping @Sendable () -> Bool,
         waiting: @escaping @Sendable (String) -> Void
-    ) -> [FilePatterns] {
+    ) -> ProgramFiles {
         let board = RetryBoard()
         let isCancelled: @Sendable () -> Bool = {
             if let problem = board.problem { waiting(problem) }
             return !isWanted()
         }
-        let find: () -> [FilePatterns] = {
-            board.run { self.files(of: job.program, isWanted: { !isCancelled() }).inputs }
+        let find: () -> ProgramFiles = {
+            board.run { self.files(of: job.program, isWanted: { !isCancelled() }) }
         }
         // Connectors wait longer if they have a caller, which would delay the error about a wrong address.
         guard !job.checkpoints.isEmpty, job.handover == nil else { return find() }

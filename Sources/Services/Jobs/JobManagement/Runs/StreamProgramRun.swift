@@ -59,7 +59,6 @@ final class StreamProgramRun: ManagedRun {
 
     private static let tickMilliseconds: Int64 = 50
     private static let aliveMilliseconds: Int64 = 1_000
-    private static let surveyInterval = Duration.seconds(5)
 
     init(
         _ job: JobCatalog.Job,
@@ -78,7 +77,7 @@ final class StreamProgramRun: ManagedRun {
         self.workers = workers
         self.traces = traces
         self.state = Mutex(State(isOnTrial: job.handover != nil))
-        self.members = ProgramMembers(of: job.id, on: node, workers, needs: NodeNeeds(labels: job.program.labels))
+        self.members = ProgramMembers(of: job.id, workers, needs: NodeNeeds(labels: job.program.labels))
     }
 
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
@@ -133,17 +132,9 @@ final class StreamProgramRun: ManagedRun {
         var supervisor: StreamSupervisor
         var nodes: [ReplicaID] = []
 
-        /// The nodes that have the labels that the program requires.
-        ///
-        /// `places` lists the nodes on which the program may run.
-        var labelled: [ReplicaID] = []
+        /// The nodes on which the program may run.
         var places: [ReplicaID] = []
-
-        /// The time of the next query to nodes that have not reported which files they can see.
-        var nextSurveyAt: Duration?
-
-        /// The stream inputs whose files may differ between nodes.
-        let inputs: [FilePatterns]
+        var locality: StreamLocality
         var worker: (any LaunchedWorker)?
         var listener: ProgramListener?
         var aliveAt: Int64 = 0
@@ -176,7 +167,7 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.epoch = epoch }
         // Read the job's catalog entry only now, because earlier runs can no longer add checkpoints to it.
         guard let job = self.catalog.read() else { return }
-        let inputs = self.runner.inputs(of: job) {
+        let files = self.runner.files(ofStreams: job) {
             self.state.withLock { !$0.isAbandoned && !$0.inputs.contains(.stopRequested) }
         } waiting: { cause in
             self.state.withLock { _ = $0.reports.note([ProgramNotice.waiting(cause).text]) }
@@ -189,7 +180,7 @@ final class StreamProgramRun: ManagedRun {
                 isNew: self.job.runCount == 0,
                 configuration: Self.supervision(self.program.restart)
             ),
-            inputs: inputs,
+            locality: StreamLocality(files, of: job, JobsLink(self.node), self.workers),
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
         if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
@@ -212,7 +203,7 @@ final class StreamProgramRun: ManagedRun {
                 runState.aliveAt = now
                 runState.listener?.send(.alive)
             }
-            self.state.withLock { $0.situation = runState.supervisor.situation }
+            self.showSituation(runState)
             // A running view has only long timeouts, and its worker's reports wake this thread anyway.
             let isSteady = self.program.isView && runState.supervisor.place != nil && self.copies.isEmpty
             let pause = isSteady ? 2 * Self.aliveMilliseconds : Self.tickMilliseconds
@@ -227,23 +218,19 @@ final class StreamProgramRun: ManagedRun {
         runState.spans.end()
     }
 
+    private func showSituation(_ runState: RunState) {
+        let unplaced = self.workers.want(of: self.id).map { "; a worker is waiting for \($0)" } ?? ""
+        self.state.withLock { state in
+            state.situation = (runState.locality.want ?? runState.supervisor.situation) + unplaced
+            if let want = runState.locality.want { state.reports.note([ProgramNotice.waiting("the job \(want)").text]) }
+        }
+    }
+
     /// Reports to the supervisor which nodes are up and which of them cannot run the program.
     private func updateNodes(at nodes: [WorkerNode], _ runState: inout RunState) {
         let ids = nodes.map(\.id)
-        let labelled = nodes.with(self.program.labels).map(\.id)
-        let now = self.clock.now
-        if ids != runState.nodes || labelled != runState.labelled || runState.nextSurveyAt.map({ now >= $0 }) ?? false {
-            runState.labelled = labelled
-            let locality = FileSurvey(self.node) { [workers] node in workers.nodes.contains { $0.id == node } }
-                .locality(of: runState.inputs, among: labelled)
-            runState.nextSurveyAt = locality.silent.isEmpty ? nil : now + Self.surveyInterval
-            self.members.update { layout in
-                // Assume that a node that did not reply still sees the same files.
-                let before = layout.needs.seeing?.intersection(locality.silent) ?? []
-                layout.needs.seeing = runState.inputs.isEmpty ? nil : before.union(locality.seeingAll)
-            }
-        }
-        let places = nodes.meeting(self.members.needs).map(\.id)
+        let places = runState.locality.places(among: nodes, runState.supervisor, now: self.clock.now)
+        self.members.update { $0.needs.seeing = runState.locality.readers }
         guard ids != runState.nodes || places != runState.places else { return }
         runState.nodes = ids
         runState.places = places
@@ -446,7 +433,7 @@ final class StreamProgramRun: ManagedRun {
     /// The command that gives the program's batch jobs the workers that they would have without its streams.
     private var batchCapacity: [ProgramCommand] {
         guard !self.workers.isClusterMixed, !self.isView else { return [] }
-        let (needs, wanted) = (self.members.needs, self.program.settings.workerCount)
+        let (needs, wanted) = (NodeNeeds(labels: self.program.labels), self.program.settings.workerCount)
         let nodes = self.workers.nodes.meeting(needs)
         let count = self.workers.count(wanted: wanted ?? max(nodes.count, 1), on: needs)
         return [.batchCapacity(workerCount: count, machineCount: max(min(count, nodes.machineCount), 1))]
@@ -465,8 +452,7 @@ final class StreamProgramRun: ManagedRun {
         case .publishedShares(var checkpoint):
             checkpoint.job = self.id
             self.enqueue(.published(checkpoint, incarnation: incarnation))
-        case .reading(let token, let inputs):
-            self.members.noteReading(token, inputs: (try? FilePatterns.inputs(in: inputs)) ?? [])
+        case .reading(let token, let placement): self.members.noteReading(token, try? InputPlacement(placement))
         case .progress(let streams):
             self.state.withLock { state in
                 let notices = state.reports.note(streams)

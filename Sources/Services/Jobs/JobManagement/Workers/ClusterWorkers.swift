@@ -14,6 +14,7 @@ internal import WorkerService
 final class ClusterWorkers: Sendable {
     private struct State {
         var nodes: [WorkerNode] = []
+        var absentNodes: [WorkerNode] = []
 
         /// The slot count of each node that has replied.
         ///
@@ -108,6 +109,9 @@ final class ClusterWorkers: Sendable {
     /// The nodes that are up, in ascending order.
     var nodes: [WorkerNode] { self.state.withLock { $0.nodes } }
 
+    /// The members that would run workers if they were up.
+    var absentNodes: [WorkerNode] { self.state.withLock { $0.absentNodes } }
+
     /// The number of worker slots of each node that is up.
     var slots: [SlotQueue.Node] {
         self.state.withLock { state in
@@ -168,9 +172,9 @@ final class ClusterWorkers: Sendable {
     var runningCount: Int { self.state.withLock { $0.running.count } }
 
     /// Updates the list of nodes that are up, and treats the workers on all other nodes as terminated.
-    func present(_ nodes: [WorkerNode]) {
+    func present(_ nodes: [WorkerNode], absent: [WorkerNode]) {
         let lost = self.state.withLock { state in
-            state.nodes = nodes
+            (state.nodes, state.absentNodes) = (nodes, absent)
             let ids = nodes.map(\.id)
             let lost = state.ordered.filter { worker in worker.value.node.map { !ids.contains($0) } ?? false }
             for number in lost.keys { state.ordered[number] = nil }
@@ -301,7 +305,9 @@ final class ClusterWorkers: Sendable {
     func resendCommands(only number: UInt64? = nil) {
         let commands = self.state.withLock { state in
             for (number, worker) in state.ordered where worker.node == nil {
-                let nodes = state.nodes.meeting(worker.needs)
+                // After the removal of the nodes that had its files, the worker starts elsewhere and reports their loss.
+                let isHopeless = (state.nodes + state.absentNodes).meeting(worker.needs).isEmpty
+                let nodes = state.nodes.meeting(isHopeless ? NodeNeeds(labels: worker.needs.labels) : worker.needs)
                 guard !nodes.isEmpty else { continue }
                 state.ordered[number]?.node = nodes[worker.order.place % nodes.count].id
             }

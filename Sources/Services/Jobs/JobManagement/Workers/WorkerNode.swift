@@ -27,10 +27,14 @@ extension [WorkerNode] {
 
 extension [ClusterMember] {
     /// The members that run workers and are up and reachable, in ascending order.
-    package var workers: [WorkerNode] {
-        // If no node has the worker role, the voters run the workers.
-        let role: NodeRoles = self.contains { $0.roles.contains(.worker) } ? .worker : .voter
-        return self.filter { $0.isPresent && $0.roles.contains(role) }.map { member in
+    package var workers: [WorkerNode] { self.workers(arePresent: true) }
+
+    /// The role of the nodes that run workers; if no node has the worker role, the voters run them.
+    var workerRole: NodeRoles { self.contains { $0.roles.contains(.worker) } ? .worker : .voter }
+
+    func workers(arePresent: Bool) -> [WorkerNode] {
+        let role = self.workerRole
+        return self.filter { $0.isPresent == arePresent && $0.roles.contains(role) }.map { member in
             WorkerNode(id: member.id, host: member.host, labels: member.labels)
         }
     }

@@ -79,6 +79,11 @@ extension JobSubmission {
         set { self.notes[.labels] = newValue.isEmpty ? nil : newValue.description }
     }
 
+    /// Returns the ``labels`` of the job that has the given ``runParameters``.
+    package static func labels(in parameters: [String: String]) -> NodeLabels {
+        parameters[JobNotes.Name.labels.rawValue].flatMap { NodeLabels(text: $0) } ?? NodeLabels()
+    }
+
     /// The time of submission in milliseconds since 1970, according to the clock of the node that accepted the job.
     package var submittedAt: Int64? {
         get { self.notes[.submittedAt].flatMap { Int64($0) } }

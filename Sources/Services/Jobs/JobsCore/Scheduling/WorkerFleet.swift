@@ -53,6 +53,11 @@ package struct WorkerPlacement: Sendable {
         }
     }
 
+    /// Returns the workers that run the subtasks of a stage that reads splits.
+    package func readers(ofStage stage: Int, parallelism: Int) -> Set<Int> {
+        Set((0..<parallelism).map { (self.stages[stage].offset + $0) % self.workerCount })
+    }
+
     /// Returns the index of the worker that runs an attempt.
     ///
     /// Adjacent subtasks run on different workers, and each stage starts on the workers that the previous stage left

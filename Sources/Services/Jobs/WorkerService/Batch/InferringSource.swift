@@ -23,14 +23,14 @@ package final class InferringSource: ForwardingSource, TypeInference {
     }
 
     package let base: any Source
-    private let spread: (any SpreadSource)?
+    private let spread: (any SpreadScanner)?
     private let request: InspectionRequest
     private let threadCount: Int
     private let state = Mutex(State())
 
     private static let splitBytes: Int64 = 16 << 20
 
-    private init(_ source: any Source, _ spread: (any SpreadSource)?, _ request: InspectionRequest, threadCount: Int) {
+    private init(_ source: any Source, _ spread: (any SpreadScanner)?, _ request: InspectionRequest, threadCount: Int) {
         (self.base, self.spread, self.request, self.threadCount) = (source, spread, request, threadCount)
     }
 
@@ -42,7 +42,7 @@ package final class InferringSource: ForwardingSource, TypeInference {
     /// `spread` and `call` are needed only if other nodes may have to read some of the files.
     package static func wrapping(
         _ source: any Source,
-        spread: (any SpreadSource)? = nil,
+        spread: (any SpreadScanner)? = nil,
         of call: ConnectorSettings? = nil,
         decodedBy step: DecodeStep,
         threadCount: Int = 1

@@ -112,8 +112,8 @@ package struct InspectionRequest: Hashable, Sendable {
     }
 }
 
-/// A source whose files may be visible only to other nodes.
-package protocol SpreadSource: Source {
+/// A scanner of files that may be on other nodes.
+package protocol SpreadScanner: Sendable {
     /// Scans each split on a node that can access it.
     ///
     /// `local` scans the splits that this node can access.

@@ -74,6 +74,14 @@ package struct FoundSplit: Sendable {
     /// The file split to read, or nil for a split of a message stream.
     package let split: Split?
 
+    /// The name in the restored checkpoint, if the source has renamed the split.
+    package private(set) var formerName: String?
+
+    fileprivate init(_ part: Int, of name: String, _ split: StreamSplit) {
+        self.init(part, of: name, split.name, position: split.position, split: nil)
+        self.formerName = split.formerName.map { name.isEmpty ? $0 : "\(name):\($0)" }
+    }
+
     fileprivate init(_ part: Int, of name: String, _ localName: String, position: Int64, split: Split?) {
         self.part = part
         self.sourceName = name
@@ -124,14 +132,15 @@ extension StreamSources {
     ///
     /// A source that is unavailable is skipped and queried again later.
     ///
-    /// Throws if two splits have the same name.
+    /// Throws if two splits have the same name, or if a source cannot continue its search.
     package func findLaterSplits(of only: Int? = nil) throws(ConnectorError) -> [FoundSplit] {
         var found: [FoundSplit] = []
         for (index, part) in self.parts.enumerated() where index == only ?? index {
             guard let source = part.source as? any StreamSource else { continue }
+            try source.capabilities.checkDiscovery?()
             // The source's reader reports the failure.
             guard let splits = try? source.discoverLaterSplits() else { continue }
-            found += splits.map { FoundSplit(index, of: part.name, $0.name, position: $0.position, split: nil) }
+            found += splits.map { FoundSplit(index, of: part.name, $0) }
         }
         try Self.checkNames(found)
         return found
@@ -152,10 +161,8 @@ extension StreamSources {
         }
         if known.isEmpty { return try self.initialSplits(of: index, source) }
         source.recall(self.splits(of: index, in: known))
-        let later = try source.discoverLaterSplits().map { split in
-            FoundSplit(index, of: part.name, split.name, position: split.position, split: nil)
-        }
-        if later.contains(where: { known[$0.name] != nil }) { return later }
+        let later = try source.discoverLaterSplits().map { FoundSplit(index, of: part.name, $0) }
+        if later.contains(where: { known[$0.formerName ?? $0.name] != nil }) { return later }
         return try self.initialSplits(of: index, source)
     }
 
@@ -180,9 +187,7 @@ extension StreamSources {
     /// Returns the splits of a source with the positions at which a new job starts to read them.
     private func initialSplits(of index: Int, _ source: any StreamSource) throws(ConnectorError) -> [FoundSplit] {
         let name = self.parts[index].name
-        return try source.discoverSplits().map { split in
-            FoundSplit(index, of: name, split.name, position: split.position, split: nil)
-        }
+        return try source.discoverSplits().map { FoundSplit(index, of: name, $0) }
     }
 
     /// Checks that split names are unique, because a checkpoint stores one position per name.

@@ -99,6 +99,7 @@ struct BatchQueryRunner: StatementComponent {
         let planned = try self.plan(draft, receive: receive)
         let offset = draft.members[0].offset
         guard self.output != nil else {
+            self.progress.findings.outputs += draft.targets.compactMap(\.reference.filePatterns)
             self.progress.findings.plans.append(ExplainedJob(name: self.text.jobName(at: offset), graph: planned.graph))
             return nil
         }
@@ -107,7 +108,7 @@ struct BatchQueryRunner: StatementComponent {
         let (id, observer, caller) = (JobID.random(), self.session.observer, self.ledger.caller(ofJobAt: offset))
         let summary: JobSummary
         if planned.resources.isDistributed {
-            let driver = try caller.run { () throws(QueryError) in try self.makeDriver(job, id: id, planned, draft) }
+            let driver = caller.run { self.makeDriver(job, id: id, planned, draft) }
             observer.jobStarted(job.name) { driver.snapshot() }
             summary = self.cancellation.running(driver.run) { driver.cancel() }
         } else {
@@ -182,21 +183,16 @@ struct BatchQueryRunner: StatementComponent {
         id: JobID,
         _ planned: PlannedQuery,
         _ draft: JobDraft
-    ) throws(QueryError) -> DistributedJob {
+    ) -> DistributedJob {
         let settings = DistributedJob.Settings(
             workerCount: self.options.settings.workerCount ?? 1,
             cluster: self.options.cluster?.options,
             sinks: job.sinks,
             directory: self.options.spillDirectory
         )
-        var launcher: any WorkerLauncher = ChildWorkerLauncher(scratchDirectory: self.options.spillDirectory)
-        if let cluster = self.options.cluster {
-            do {
-                launcher = try cluster.launcher(draft.inputs.compactMap(\.reference.filePatterns)).reportingAllExits
-            } catch {
-                throw QueryError("input", error.message)
-            }
-        }
+        let launcher: any WorkerLauncher =
+            self.options.cluster?.options.launcher.reportingAllExits
+            ?? ChildWorkerLauncher(scratchDirectory: self.options.spillDirectory)
         return DistributedJob(
             id: id,
             graph: job,

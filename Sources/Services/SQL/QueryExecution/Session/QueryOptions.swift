@@ -58,7 +58,7 @@ package struct QueryOptions: Sendable {
         guard let batchCluster else { return self }
         var options = self
         (options.isClusterWorker, options.settings.workerCount) = (false, batchCluster.workerCount)
-        options.cluster = QueryCluster(batchCluster.options, ownOutputs: []) { batchCluster.launcher($0) }
+        options.cluster = QueryCluster(batchCluster.options, ownOutputs: [])
         return options
     }
 

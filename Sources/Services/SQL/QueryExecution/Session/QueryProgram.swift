@@ -67,16 +67,8 @@ package struct QueryCluster: Sendable {
     /// The sink tickets that identify output from earlier runs of the job, which this run may overwrite.
     let ownOutputs: Set<String>
 
-    /// A function that returns a worker launcher for the nodes that have the given input files.
-    let launcher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
-
-    package init(
-        _ options: ClusterRunOptions,
-        ownOutputs: Set<String>,
-        _ launcher: @escaping @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
-    ) {
+    package init(_ options: ClusterRunOptions, ownOutputs: Set<String>) {
         self.options = options
         self.ownOutputs = ownOutputs
-        self.launcher = launcher
     }
 }

@@ -160,6 +160,10 @@ package struct QueryFindings: Sendable {
 
     /// The files that the checked statements read.
     package internal(set) var inputs: [FilePatterns] = []
+
+    /// The files that they write, and those of them that a stream writes.
+    package internal(set) var outputs: [FilePatterns] = []
+    package internal(set) var streamOutputs: [FilePatterns] = []
     package internal(set) var plans: [ExplainedJob] = []
     package internal(set) var streams: [ExplainedStream] = []
 

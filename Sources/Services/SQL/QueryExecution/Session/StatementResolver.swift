@@ -191,7 +191,8 @@ final class StatementResolver: StatementComponent, TableResolver {
                     "the query reads both '\(first)' and '\(second)', so unlike a view it counts a rotated copy twice"
                 )
             }
-            return FinishedLinesTable(table)
+            let source = FormatCatalog.filesCall(of: files).flatMap { try? self.session.connectors.makeSource($0) }
+            return FinishedLinesTable(table, of: source?.capabilities.files)
         } catch {
             // A batch query needs at least one file, whereas a followed table may still wait for its first.
             guard ["no file matches", "contains no files"].contains(where: error.message.contains) else { throw error }

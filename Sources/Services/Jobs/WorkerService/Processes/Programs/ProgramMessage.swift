@@ -147,7 +147,7 @@ package enum ProgramEvent: Hashable, Sendable {
     case publishedShares(StreamCheckpoint)
     /// The workers with this token belong to a batch job that reads the given files, which are encoded patterns.
     ///
-    /// This precedes their requests, so that they start only on nodes that have the same files as this worker.
+    /// This precedes their requests, and has the encoded placement that puts them beside their files.
     case reading(JobToken, inputs: [UInt8])
     /// The ``StreamStatus`` of each stream as text, sent every second.
     case progress([String])

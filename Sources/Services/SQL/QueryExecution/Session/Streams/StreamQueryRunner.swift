@@ -61,6 +61,13 @@ struct StreamQueryRunner: StatementComponent {
         let warnings = planned.explained.warnings.map { self.text.warning($0, at: draft.members[0].offset) }
         guard let output else {
             self.progress.findings.streams.append(planned.explained)
+            let deadLetters = draft.inputs.compactMap { $0.reference.options["dead_letter_path"]?.text }
+            let outputs =
+                draft.targets.compactMap(\.reference.filePatterns) + [
+                    FilePatterns(patterns: deadLetters, isRecursive: nil)
+                ]
+            self.progress.findings.outputs += outputs
+            self.progress.findings.streamOutputs += outputs
             self.progress.plannedStream = planned
             self.progress.findings.streamWarnings += warnings
             return

@@ -1,0 +1,79 @@
+package import ClusterService
+internal import ConnectorKit
+package import CoreTypes
+package import JobExecution
+package import JobsCore
+
+/// An asynchronous client that asks nodes about the input and the output of a job.
+package struct FilesClient: Sendable {
+    private let node: ClusterNode
+
+    /// The number of relative paths, and of meanings of each, that a submission explains.
+    private static let explainedLimit: Int = 4
+
+    package init(_ node: ClusterNode) { self.node = node }
+
+    /// Returns a sentence for each relative path of a program, with the absolute path that the nodes use.
+    package func explainRelativePaths(of program: ProgramReview, among nodes: [ReplicaID]) async -> [String] {
+        let all = FilePatterns(patterns: program.inputs.flatMap(\.patterns) + program.outputs, isRecursive: nil)
+        let paths = Set(all.parts.flatMap(\.patterns).filter { !$0.hasPrefix("/") && $0 != "-" }).sorted()
+        guard !paths.isEmpty else { return [] }
+        let request = NodeRequest.file(.probe([], isDetailed: false)).bytes
+        var directories: [String: [UInt32]] = [:]
+        for (node, reply) in await self.node.ask(request, of: nodes, .jobs, milliseconds: FileSurvey.quickMilliseconds)
+        {
+            guard let probe = (try? NodeReply(reply)).flatMap({ DirectoryProbe($0) }) else { continue }
+            directories[probe.workingDirectory == "/" ? "" : probe.workingDirectory, default: []].append(node.node)
+        }
+        return paths.prefix(Self.explainedLimit).map { path in
+            let meanings = directories.sorted { $0.key < $1.key }.prefix(Self.explainedLimit).map {
+                "'\($0.key)/\(path)' on \($0.value.nodeList)"
+            }
+            return "the relative path '\(path)' starts in the working directory of each node"
+                + (meanings.isEmpty ? "" : ", so it means " + meanings.joined(separator: " and "))
+        }
+    }
+
+    /// Returns the visibility of a program's inputs on the nodes.
+    package func locality(of program: ProgramReview, among nodes: [ReplicaID]) async -> InputLocality {
+        let inputs = program.inputs
+        guard !inputs.isEmpty else { return InputLocality([], nodes: nodes, replies: [:]) }
+        let request = NodeRequest.find(inputs).bytes
+        let replies = await self.node.ask(request, of: nodes, .jobs, milliseconds: FileSurvey.quickMilliseconds)
+        return InputLocality(inputs, nodes: nodes, replies: replies.compactMapValues { try? NodeReply($0) })
+    }
+
+    /// The result of requesting a job's output.
+    package enum Results: Sendable {
+        case page(JobOutput.Page)
+        /// The node that should have the output does not, and the value explains why.
+        case missing(String)
+        /// No node responded.
+        case silence
+    }
+
+    /// Returns a page of a job's output.
+    ///
+    /// The page is requested from the node that ran the program or from the job's manager, which may be the only node
+    /// that
+    /// can see the output. `byteCount` is the size of a batch job's output, or nil for a stream.
+    package func results(
+        of job: JobCatalog.Job,
+        in directory: String,
+        holding byteCount: Int64?,
+        from place: JobOutput.Place
+    ) async -> Results {
+        let request = NodeRequest.results(directory, holding: byteCount, from: place).bytes
+        var results = Results.silence
+        for target in [byteCount == nil ? job.workers.first : nil, job.manager].compactMap(\.self) {
+            let reply = try? await self.node.ask(request, of: target, .jobs, milliseconds: FileSurvey.quickMilliseconds)
+            switch reply.flatMap({ try? NodeReply($0) }) {
+            case .page(let lines, let next):
+                if let next = JobOutput.Place(next) { return .page(JobOutput.Page(lines: lines, next: next)) }
+            case .unseen(let reason): results = .missing("node \(target) reports: \(reason)")
+            default: continue
+            }
+        }
+        return results
+    }
+}
