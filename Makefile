@@ -23,7 +23,7 @@ SOAK_SECONDS ?= 3600
 # The folder of outside test suites, such as TPC-H. The checks that need it are reported as skipped if it does not exist.
 SUITES ?= ../shared/suites
 # The previous release, from which `make verify-full` tests a rolling upgrade.
-RELEASED_COMMIT := f216106e
+RELEASED_COMMIT := e879962b
 
 SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 # `weir --version` prints this commit.
@@ -51,7 +51,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: new-connector new-job accept-jobs
 
 help:            ## List the available commands
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):[^#]*## */\1\t/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):[^#]*## */\1\t/' | expand -t 16
 
 setup:           ## Install the Debian packages that the build needs, and report a missing or outdated Swift
 	@scripts/setup
@@ -268,19 +268,20 @@ verify:          ## Run the CI checks: make test, linters, 20 s of simulation, a
 # The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
 # The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
 REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
-	sql-process health)
+	sql-process health separate-disks)
 SERIAL_PARTS := connectors jobs soak
 PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
 	verify-life verify-compatibility check-sql-clients
-SERIAL_STEPS := test-scripts test-end-to-end test-jobs check-sql check-avro check-sql-memory chaos-sql verify-sql-crashes \
+FIRST_STEPS := test-scripts verify-unit
+SERIAL_STEPS := test-end-to-end test-jobs check-sql check-avro check-sql-memory chaos-sql verify-sql-crashes \
 	verify-changes-memory $(SERIAL_PARTS:%=verify-part-%)
-LAST_STEPS := verify-unit test-custom verify-upgrade verify-part-simulation verify-new-seeds verify-fuzz verify-view-goals
+SERIAL_STEPS += test-custom verify-upgrade verify-part-simulation verify-new-seeds verify-fuzz verify-view-goals verify-waiting-join
 
 RELEASED := $(abspath $(or $(WEIR_RELEASED),.build-released/$(RELEASED_COMMIT)/weir))
 QUICK_FUZZ := FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)'
 LONG_TESTS := WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR)
 
-.PHONY: verify-steps verify-remainder build-released build-fuzz $(filter verify-%,$(PARALLEL_STEPS) $(SERIAL_STEPS) $(LAST_STEPS))
+.PHONY: verify-steps verify-remainder build-released $(filter verify-%,$(PARALLEL_STEPS) $(SERIAL_STEPS) $(FIRST_STEPS))
 verify-full: DEPTH = 3
 verify-full:     ## Run all tests, all long checks and a rolling upgrade on the release build; continues after an interruption (JOBS=3)
 	@scripts/setup --sql-clients --browser --kubernetes
@@ -291,17 +292,15 @@ verify-full:     ## Run all tests, all long checks and a rolling upgrade on the 
 # A step is repeated if one of these variables has changed.
 STEP_SETTINGS := DEPTH FILTER NAME QUERIES SQL_SEEDS FRESH_SECONDS FUZZ_SECONDS RELEASED WEIR_POSTGRES WEIR_CONTRACT
 verify-steps:
-	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
+	@$(SUBMAKE) lint layers test-target NAME=Tidy FILTER=
+	@scripts/overlap 'test-broker sql-tools' '-o setup build'
 	@scripts/run-steps $(OUTPUT)/verify-full $(if $(JOBS),--jobs $(JOBS)) \
 		--settings '$(foreach name,$(STEP_SETTINGS),$(name)=$($(name))) $(wildcard $(SUITES)/*)' \
-		--builds 'build-tests build-released build-fuzz' --parallel '$(PARALLEL_STEPS)' --serial '$(SERIAL_STEPS)' \
-		--last '$(LAST_STEPS)' -- $(BUILT) -o simulator
+		--builds 'build-tests build-released' --first '$(FIRST_STEPS)' --parallel '$(PARALLEL_STEPS)' \
+		--serial '$(SERIAL_STEPS)' -- $(BUILT) -o simulator
 
 build-released:
 	$(if $(WEIR_RELEASED),$(RELEASED) --version,scripts/build-released $(RELEASED_COMMIT) $(RELEASED))
-
-build-fuzz: setup
-	$(QUICK_FUZZ) scripts/fuzz 0
 
 verify-fuzz: setup
 	$(QUICK_FUZZ) scripts/fuzz $(FUZZ_SECONDS)
@@ -319,10 +318,13 @@ verify-view-goals: build test-broker
 	@scripts/setup --sql-clients
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter 'visible|topic|idle' --tolerance 3
 
+verify-waiting-join: build
+	scripts/bench-waiting-join $(WEIR)
+
 verify-remainder: $(REMAINDER) verify-sql-crashes verify-changes-memory
 $(REMAINDER) verify-sql-crashes verify-changes-memory: build test-broker
 
-verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes:
+verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes verify-separate-disks:
 	$(LONG_TESTS) -k test_$(subst -,_,$(@:verify-%=%))
 
 verify-sql-process:

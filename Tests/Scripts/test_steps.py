@@ -10,6 +10,7 @@ MAKEFILE = """
     RUN = echo $@ >>out/ran; test ! -e out/$@.fails
     a b build: ; $(RUN)
     last: build ; $(RUN)
+    script: ; $(RUN); python3 scripts/check
     left: ; echo >out/pipe
     right: ; cat out/pipe
     blocks: ; $(RUN); test ! -e out/pipe || exec cat out/pipe
@@ -40,13 +41,32 @@ class Steps(WithRepository):
 
         self.assertEqual([self.ran(status=0), self.ran(status=0)], [["b"], ["a", "b"]])
 
-    def test_any_change_of_the_tree_or_the_settings_repeats_all_steps(self) -> None:
+    def test_a_change_of_the_product_or_the_settings_repeats_all_steps(self) -> None:
         self.ran()
-        changes = [self.commit, lambda: self.write("source", "edited"), lambda: self.write("new"), lambda: self.write("new", "edited")]
+        changes = [lambda: self.write("source", "edited"), lambda: self.write("new"), lambda: self.write("new", "edited")]
         for change in changes:
             change()
             self.assertEqual([self.ran(), self.ran()], [["a", "b"], ["b"]])
         self.assertEqual(self.ran("--serial", "a b", "--settings", "DEPTH=10"), ["a", "b"])
+
+    def test_a_commit_or_an_edit_of_the_manual_repeats_no_step(self) -> None:
+        self.ran()
+        self.write("docs/page.md")
+        self.commit()
+
+        self.assertEqual(self.ran(), ["b"])
+
+    def test_a_change_of_a_tool_repeats_only_the_steps_that_use_it(self) -> None:
+        self.write("scripts/check", "import library")
+        self.write("scripts/library.py", "FOLDER = 'Tests/Input'")
+        self.write(".gitignore", "out/\n__pycache__/")
+        self.ran("--serial", "a script b")
+        for name, repeated in [("Tests/Input/rows", ["script"]), ("Tests/Other/rows", []), ("scripts/library.py", ["script"])]:
+            self.write(name, "'edited'")
+            self.assertEqual(self.ran("--serial", "a script b"), [*repeated, "b"], name)
+
+    def test_a_failure_of_a_first_step_ends_the_run(self) -> None:
+        self.assertEqual(self.ran("--first", "b", "--serial", "a"), ["b"])
 
     def test_a_step_is_not_recorded_if_the_tree_changes_meanwhile(self) -> None:
         self.ran("--serial", "edits b")
@@ -71,8 +91,8 @@ class Steps(WithRepository):
 
         self.ran("--jobs", "2", "--parallel", "left right", status=0)
 
-    def test_builds_always_run_once_and_the_last_steps_need_them(self) -> None:
-        options = ["--builds", "build", "--last", "last b"]
+    def test_builds_always_run_once_and_the_other_steps_need_them(self) -> None:
+        options = ["--builds", "build", "--serial", "last b"]
         self.assertEqual([self.ran(*options), self.ran(*options)], [["build", "last", "b"], ["build", "b"]])
 
         self.write("out/build.fails")
