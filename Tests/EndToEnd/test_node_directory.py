@@ -2,6 +2,7 @@
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 
 class GroupFolders(harness.WithDirectory):
@@ -14,6 +15,20 @@ class GroupFolders(harness.WithDirectory):
         node.start()
         for group in "orders.new", "orders":
             serving.eventually(lambda group=group: serving.request(node.http, "GET", f"/v1/raft/{group}/key").text == group, group)
+
+
+class InterruptedStart(harness.WithDirectory):
+    def test_a_node_stops_cleanly_while_its_services_start(self):
+        node = nodes.Node(harness.WEIR, self.directory / "node", slow_disk=nodes.build_slow_disk(self.directory))
+        self.addCleanup(node.kill)
+        # The node synchronises each of these files after it has published its relay, and before it starts its actors.
+        for number in range(1, 31):
+            self.write(f"node/eventual/{number}.log", "")
+        node.slow_down(50)
+        node.begin()
+        serving.eventually((node.directory / "store-relay").exists, "the first services have started")
+        node.process.terminate()
+        self.assertEqual(node.process.wait(WAIT_SECONDS), 0, (self.directory / "node.log").read_text())
 
 
 class PrivateFiles(harness.WithCluster):

@@ -97,7 +97,7 @@ package final class NodeProcess: Sendable {
                 let sql = self.services.sql.address.map { " sql \($0)" } ?? ""
                 ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)\(sql)")
             } catch {
-                if !Task.isCancelled { self.fail("\(error)") }
+                if !Task.isCancelled, !self.state.withLock({ $0.isStopping }) { self.fail("\(error)") }
             }
         }
         do {

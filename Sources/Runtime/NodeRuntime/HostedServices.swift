@@ -84,6 +84,9 @@ package final class HostedServices: Sendable {
     private let logs = WorkerLogs()
     private let running = Mutex<[any NodeService]>([])
 
+    /// Whether the services have been stopped; a service starts under this lock, because it needs the earlier ones.
+    private let isStopped = Mutex(false)
+
     /// Creates the node.
     ///
     /// `log` receives the node's own messages, and `echo` receives a copy of everything that actors print on this node.
@@ -105,12 +108,15 @@ package final class HostedServices: Sendable {
 
     /// Starts all services.
     ///
-    /// If one fails to start, those that have already started are stopped.
+    /// If one fails to start, those that have already started are stopped. After ``stop()``, no more services start.
     package func start(as id: ReplicaID) throws(ClusterError) {
         self.traces.recorder.settle(at: "node \(id)")
         do {
             for entry in Self.entries {
-                if let service = try entry.start(self, id) { self.running.withLock { $0.append(service) } }
+                try self.isStopped.withLock { isStopped in
+                    guard !isStopped else { throw ClusterError.node("the node was stopped while it was starting") }
+                    if let service = try entry.start(self, id) { self.running.withLock { $0.append(service) } }
+                }
             }
         } catch {
             self.stop()
@@ -122,6 +128,7 @@ package final class HostedServices: Sendable {
     ///
     /// A second caller waits until the first has finished.
     package func stop() {
+        self.isStopped.withLock { $0 = true }
         self.running.withLock { running in
             while let service = running.popLast() { service.stop() }
         }
