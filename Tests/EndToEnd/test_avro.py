@@ -284,6 +284,14 @@ class AvroTopics(WithFixtures):
     def stream(self, table, query="FROM t", *options):
         return self.rows(query, table, *ONCE, *options)
 
+    def test_named_unions_keep_their_branches_between_topics(self):
+        self.write("colour.avsc", record(field("v", ["string", {"type": "enum", "name": "Colour", "symbols": ["RED"]}])))
+        source, sink = self.topic([(b"", b"\2\0", b""), (b"", b"\0\6RED", b"")]), self.topic([])
+        options = f""":brokers "{self.address}" :format 'avro :schema "colour.avsc" :unions 'named"""
+        self.copy(f'(kafka-topic "{source}" {options})', f'(kafka-topic "{sink}" {options})', *ONCE)
+        self.assertEqual(self.batch(self.table(sink, registry=None, schema="colour.avsc", unions="named")),
+                         [[{"$type": name, "$value": "RED"}] for name in ("Colour", "string")])
+
     def test_old_messages_get_the_names_and_defaults_of_the_latest_schema(self):
         self.assertEqual(self.batch(self.table("clicks"), "FROM t", "--processes", "2"), CLICKS)
 

@@ -118,10 +118,18 @@ package struct AvroEncoder {
         if type == .json, values.count > 1 {
             return Part(source: source, name: name, prepare: try self.document(index, name: name))
         }
-        func rank(_ branch: Int) -> Int {
-            let own = self.schema[branch].scalarType
-            return own == type ? 0 : own == .text ? 2 : 1
+        if type == .text || type == .bytea, values.count(where: { self.schema[$0].scalarType == type }) > 1 {
+            let json = try Conversions.cast(from: type, to: .json, of: name)
+            let encode = try self.document(index, name: name, isText: true)
+            return Part(source: source, name: name, prepare: Conversions.chain(json, encode))
         }
+        func rank(_ branch: Int) -> Int {
+            let node = self.schema[branch]
+            if node.kind == .record, node.members.count == type.members?.count { return 0 }
+            let isNarrow = node.kind == .float || node.kind == .int && node.logical != nil
+            return 2 * (node.scalarType == type ? 0 : node.scalarType == .text ? 2 : 1) + (isNarrow ? 1 : 0)
+        }
+        var records: [(branch: Int, part: Part)] = []
         for branch in values.isEmpty ? all : values.sorted(by: { rank($0) < rank($1) }) {
             let (step, null) = (AvroStep(branch, of: self.schema), all.firstIndex { self.schema[$0].kind == .null })
             var form = Form(operation: step.operation, size: step.size, nullBranch: null ?? -1, allowsNull: null != nil)
@@ -132,31 +140,76 @@ package struct AvroEncoder {
                 let prepare =
                     try isNested
                     ? self.container(branch, from: type, name: name) : self.scalar(branch, from: type, name: name)
-                return Part(source: source, name: name, form: form, prepare: prepare)
+                let part = Part(source: source, name: name, form: form, prepare: prepare)
+                if records.isEmpty, self.schema[branch].kind != .record { return part }
+                if isNested, rank(records.first?.branch ?? branch) == rank(branch) { records.append((branch, part)) }
             } catch {
                 failure = error
             }
         }
-        throw failure
+        guard records.count < 2 else {
+            let names = records.map { self.schema[$0.branch].branchName }
+            throw .incompatible(
+                "the field '\(name)' fits the branches \(names.joined(separator: " and ")) of a union",
+                help: "write JSON that names one, as in {\"\(AvroSchema.typeMember)\": \"\(names[0])\", …}"
+            )
+        }
+        guard let record = records.first else { throw failure }
+        return record.part
     }
 
-    /// Returns the encoding of JSON as a union or a recursive type, in which each value takes the first branch that fits.
-    private func document(_ index: Int, name: String) throws(QueryError) -> ColumnConversion {
+    /// Returns the encoding of JSON as a union or a recursive type, in which each value chooses its own branch.
+    ///
+    /// If `isText` is set, all values are strings, each of which may contain the JSON of a named value.
+    private func document(_ index: Int, name: String, isText: Bool = false) throws(QueryError) -> ColumnConversion {
         let schema = self.schema
-        let inner = descendants(of: index) { schema[$0].children }.map { schema[$0] }
-        guard inner.allSatisfy({ $0.kind == .string || $0.logical == nil && $0.scalarType != .bytea }) else {
-            let problem = "the field '\(name)' cannot be written from JSON, because it contains bytes or logical types"
-            throw .incompatible(problem, help: "cast the column to the type of one branch, or to a STRUCT")
-        }
-        return { column throws(QueryError) in
-            var all = column
-            all.nulls = nil
-            return try all.written(orFail: "a value does not match the field's type") { row, writer in
-                let text = column.isNull(row) ? Bytes("null") : column.texts.bytes(at: row)
-                guard let value = try? JSONValue(parsing: text.array) else { return false }
-                var budget = Conversions.memberLimit + 16 * text.count
-                return schema.append(value, as: index, to: &writer, budget: &budget)
+        var encodings: [Int: AvroJSONWriter.TextEncoding] = [:]
+        for inner in isText
+            ? schema[index].children : descendants(of: index, children: { schema[$0].children }).sorted()
+        {
+            let node = schema[inner]
+            guard node.kind != .string, node.logical != nil || node.scalarType == .bytea else { continue }
+            // The numbers of a JSON value are doubles, which would round a decimal.
+            guard isText || node.scalarType?.isNumeric != true else {
+                let problem = "the field '\(name)' cannot be written from JSON, because it contains decimals"
+                throw .incompatible(problem, help: "cast the column to the type of one branch, or to a STRUCT")
             }
+            encodings[inner] = try self.textEncoding(of: inner, name: name)
+        }
+        return { [encodings] column throws(QueryError) in
+            var (all, problem) = (column, String?.none)
+            all.nulls = nil
+            let encoded = try all.written { row, writer in
+                let text = column.isNull(row) ? Bytes("null") : column.texts.bytes(at: row)
+                var value = try? JSONValue(parsing: text.array)
+                if isText, let inner = value?.stringValue, inner.hasPrefix("{"),
+                    let named = try? JSONValue(parsing: Array(inner.utf8)),
+                    named[member: AvroSchema.typeMember] != nil, named[member: AvroSchema.valueMember] != nil
+                {
+                    value = named
+                }
+                let budget = Conversions.memberLimit + 16 * text.count
+                var json = AvroJSONWriter(schema, encodings: encodings, budget: budget)
+                if let value, json.append(value, as: index, to: &writer) { return true }
+                problem = problem ?? json.problem ?? "a value does not match the field's type"
+                return true
+            }
+            if let problem { throw QueryError.malformed(problem) }
+            return encoded
+        }
+    }
+
+    private func textEncoding(of index: Int, name: String) throws(QueryError) -> AvroJSONWriter.TextEncoding {
+        let type = self.schema[index].scalarType ?? .text
+        let part = try self.part(index, from: type, source: 0, name: name)
+        let parse = try Conversions.cast(from: .json, to: type, of: name)
+        return { text in
+            // A cast accepts any text as bytes, and a timestamp as a date or a time.
+            guard type != .bytea || text.hasPrefix("\\x"), type != .date || !text.contains(":"),
+                ![.timestamp, .timestamptz].contains(type) || text.contains(":"), type != .time || !text.contains("-")
+            else { return nil }
+            let json = Column(.bytes, [.text(JSONValue.string(text).text)])
+            return try? Self.rows([part], [parse(json)], count: 1)
         }
     }
 

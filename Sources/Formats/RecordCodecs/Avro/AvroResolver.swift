@@ -104,10 +104,11 @@ final class AvroResolver {
         return plan
     }
 
-    /// Returns the conversion of the column that a step reads.
+    /// Returns the conversion of the column that a step reads, which may be a branch of the writer's `union`.
     func conversion(
         _ step: AvroStep,
         _ read: Int?,
+        in union: Int? = nil,
         to type: SQLType,
         name: String
     ) throws(QueryError) -> ColumnConversion {
@@ -116,9 +117,24 @@ final class AvroResolver {
         let (written, node) = (step.node, self.writer[step.node])
         if node.kind == .null { return { Column(type.storage, repeating: .null, count: $0.count) } }
         if node.kind == .union {
-            return Conversions.skippingNulls(type.storage, self.union(node, read, to: type, name: name))
+            return Conversions.skippingNulls(type.storage, self.union(written, read, to: type, name: name))
         }
-        let read = try self.branch(of: read, for: written, name: name)
+        let branch = try self.branch(of: read, for: written, name: name)
+        let convert = try self.value(written, branch, to: type, name: name)
+        let isRecord = node.kind == .record && node.logical == nil
+        guard type == .json || type == .text && isRecord else { return convert }
+        var label = self.isStrict ? nil : union.flatMap { self.writer.label(of: written, in: $0) }
+        if let read, let branch { label = self.reader.label(of: branch, in: read) ?? label }
+        return label.map { Conversions.chain(convert, Conversions.naming($0, isRecord: isRecord)) } ?? convert
+    }
+
+    private func value(
+        _ written: Int,
+        _ read: Int?,
+        to type: SQLType,
+        name: String
+    ) throws(QueryError) -> ColumnConversion {
+        let node = self.writer[written]
         if node.scalarType != nil { return try self.scalar(node, read.map { self.reader[$0] }, to: type, name: name) }
         guard type == .json || type == .text else {
             return Conversions.skippingNulls(.bytes, try self.container(written, read, to: type, name: name))
@@ -199,7 +215,8 @@ final class AvroResolver {
     }
 
     /// Returns the conversion of a union, in which a branch that does not fit is an error only if a value uses it.
-    private func union(_ node: AvroSchema.Node, _ read: Int?, to type: SQLType, name: String) -> ColumnConversion {
+    private func union(_ union: Int, _ read: Int?, to type: SQLType, name: String) -> ColumnConversion {
+        let node = self.writer[union]
         var conversions: [Int: ColumnConversion] = [:]
         return { [unowned self] column throws(QueryError) in
             var groups = [[Int]](repeating: [], count: node.children.count)
@@ -213,7 +230,7 @@ final class AvroResolver {
                 let step = AvroStep(node.children[branch], of: self.writer)
                 let convert =
                     if let known = conversions[branch] { known } else {
-                        try self.conversion(step, read, to: type, name: name)
+                        try self.conversion(step, read, in: union, to: type, name: name)
                     }
                 conversions[branch] = convert
                 for (index, row) in rows.enumerated() { places.rows[row] = UInt32(all.count + index) }

@@ -23,6 +23,7 @@ extension AvroSchema {
     /// Whether the top-level values are records, whose fields are the columns.
     var hasRecords: Bool {
         let kinds = self.nonNullBranches(of: self.root).map { self[$0].kind }
+        if self.namesAllBranches, kinds.count > 1 { return false }
         return kinds.contains(.record) && kinds.allSatisfy { [.record, .enum, .fixed].contains($0) }
     }
 
@@ -61,6 +62,7 @@ extension AvroSchema {
             let branches = self.nonNullBranches(of: index)
             let types = Set(branches.map { self[$0].scalarType ?? .json })
             result.type = types == [.integer, .bigint] ? .bigint : types.count > 1 ? .json : types.first ?? .null
+            if self.namesAllBranches, branches.count > 1 { result.type = .json }
             if branches.count == 1 { result = try self.field(branches[0], depth: depth, budget: &budget) }
             result.isNullable = branches.count < node.children.count
         } else if depth >= SQLType.depthLimit {

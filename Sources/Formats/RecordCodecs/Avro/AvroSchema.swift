@@ -46,6 +46,9 @@ package struct AvroSchema: Sendable {
     private(set) var root = 0
     private var named: [String: Int] = [:]
 
+    /// Whether every union of several types other than `null` is JSON, in which each value names its branch.
+    var namesAllBranches = false
+
     /// Parses a schema, which may use the named types of `references`; each of these may use the earlier ones.
     package init(_ document: JSONValue, references: [JSONValue] = []) throws(QueryError) {
         self.document = document
@@ -198,72 +201,12 @@ package struct AvroSchema: Sendable {
         return isChanged
     }
 
-    /// Appends the binary encoding of a default value, or returns false if it does not have the given type.
-    func append(
-        _ value: JSONValue,
-        as index: Int,
-        to writer: inout TextWriter,
-        budget: inout Int,
-        depth: Int = 0
-    ) -> Bool {
-        budget -= 1
-        guard depth < BinaryCursor.depthLimit, budget > 0 else { return false }
-        let node = self[index]
-        func append(_ value: JSONValue?, as child: Int) -> Bool {
-            guard let value else { return false }
-            return self.append(value, as: child, to: &writer, budget: &budget, depth: depth + 1)
-        }
-        switch (node.kind, value) {
-        case (.null, .null): break
-        case (.boolean, .boolean(let flag)): writer.append(byte: flag ? 1 : 0)
-        case (.int, .integer(let number)), (.long, .integer(let number)):
-            writer.append(zigzag: number)
-            return node.kind == .long || Int32(exactly: number) != nil
-        case (.float, .integer(let number)), (.double, .integer(let number)):
-            return append(.number(Double(number)), as: index)
-        case (.float, .string(let text)), (.double, .string(let text)):
-            return append(Double(text).flatMap { $0.isFinite ? nil : .number($0) }, as: index)
-        case (.float, .number(let number)): writer.append(word: UInt64(Float(number).bitPattern), count: 4)
-        case (.double, .number(let number)): writer.append(word: number.bitPattern, count: 8)
-        case (.string, .string(let text)): writer.append(counted: text.utf8)
-        case (.bytes, .string(let text)), (.fixed, .string(let text)):
-            let bytes = text.unicodeScalars.compactMap { UInt8(exactly: $0.value) }
-            if node.kind == .bytes { writer.append(zigzag: bytes.count) }
-            for byte in bytes { writer.append(byte: byte) }
-            return bytes.count == text.unicodeScalars.count && bytes.count == node.size ?? bytes.count
-        case (.enum, .string(let symbol)):
-            guard let position = node.symbols.firstIndex(of: symbol) else { return false }
-            writer.append(zigzag: position)
-        case (.record, .object(let given)):
-            guard given.allSatisfy({ member in node.members.contains { $0.name == member.name } }) else { return false }
-            return zip(node.members, node.children).allSatisfy {
-                append(value[member: $0.name] ?? $0.defaultValue ?? .null, as: $1)
-            }
-        case (.array, .array), (.map, .object):
-            for entry in value.objectMembers ?? value.arrayElements?.map({ JSONValue.Member("", $0) }) ?? [] {
-                writer.append(zigzag: 1)
-                if node.kind == .map { writer.append(counted: entry.name.utf8) }
-                guard append(entry.value, as: node.children[0]) else { return false }
-            }
-            writer.append(zigzag: 0)
-        case (.union, _):
-            let start = writer.count
-            return node.children.enumerated().contains { position, branch in
-                writer.count = start
-                writer.append(zigzag: position)
-                return append(value, as: branch)
-            }
-        default: return false
-        }
-        return true
-    }
-
     /// Returns the encoded default value of a record's field, or nil if it has no valid one.
     func encodedDefault(of field: Int, in record: Int) -> Scalar? {
         let member = self[record].members[field]
         guard let value = member.defaultValue else { return nil }
-        var (writer, budget) = (TextWriter(), Conversions.memberLimit)
-        guard self.append(value, as: self[record].children[field], to: &writer, budget: &budget) else {
+        var (writer, json) = (TextWriter(), AvroJSONWriter(self, encodings: nil, budget: Conversions.memberLimit))
+        guard json.append(value, as: self[record].children[field], to: &writer) else {
             return nil
         }
         return withExtendedLifetime(writer) { .bytes(writer.bytes.array) }

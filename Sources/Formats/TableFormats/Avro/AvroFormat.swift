@@ -9,10 +9,12 @@ struct AvroFormat: TableFormat {
         "none": .null, "uncompressed": .null, "zstd": .zstandard, "gzip": .deflate,
     ]
 
+    private static let unions = FormatOption("unions", kind: .word(AvroSchema.unionForms))
+
     let names = ["avro"]
     let extensions = ["avro"]
     let content = SinkContent.bytes
-    let readOptions = [FormatOption("schema", kind: .text)]
+    let readOptions = [FormatOption("schema", kind: .text), Self.unions]
 
     let writeOptions = [
         FormatOption(
@@ -21,6 +23,7 @@ struct AvroFormat: TableFormat {
             kind: .word(AvroCodec.allCases.map(\.rawValue) + Self.aliases.keys.sorted())
         ),
         FormatOption("schema", kind: .text),
+        Self.unions,
     ]
 
     func recognises(_ head: [UInt8]) -> Bool { head.starts(with: AvroFileReader.magic) }
@@ -46,7 +49,7 @@ struct AvroFormat: TableFormat {
         }
         for (path, schema) in schemas {
             try AvroTable.reading(path) { () throws(QueryError) in
-                let own = try renames.applied(to: schema).fields()
+                let own = try renames.applied(to: schema).with(unions: options.text("unions")).fields()
                 fields = try fields?.united(with: own) ?? own
             }
         }
@@ -58,7 +61,14 @@ struct AvroFormat: TableFormat {
         description.write(fields) { field, writer in field.write(to: &writer) }
         statistics.write(to: &description)
         fields.writeNarrowTypes(to: &description)
-        return AvroTable(input, fields: fields, statistics: statistics, reader: reader, renames: renames)
+        return AvroTable(
+            input,
+            fields: fields,
+            statistics: statistics,
+            reader: reader,
+            renames: renames,
+            unions: options.text("unions")
+        )
     }
 
     func reopen(
@@ -78,8 +88,9 @@ struct AvroFormat: TableFormat {
             input,
             fields: fields,
             statistics: statistics,
-            reader: try text.isEmpty ? nil : AvroSchema(parsing: text),
-            renames: renames
+            reader: try text.isEmpty ? nil : AvroSchema(parsing: text).with(unions: options.text("unions")),
+            renames: renames,
+            unions: options.text("unions")
         )
     }
 
@@ -97,12 +108,12 @@ struct AvroFormat: TableFormat {
 
     func recordSchema(_ call: ConnectorSettings) throws(QueryError) -> RecordSchema? {
         guard let option = call.text("schema") else { return RecordSchema(defaults: [:]) }
-        let schema = try SchemaFile.load(option, AvroSchema.init(parsing:))
+        let schema = try SchemaFile.load(option, AvroSchema.init(parsing:)).with(unions: call.text("unions"))
         return RecordSchema(fields: try schema.fields(), defaults: try schema.defaultValues())
     }
 
     private static func schema(_ options: FormatOptions) throws(QueryError) -> AvroSchema? {
         guard let option = options.text("schema") else { return nil }
-        return try SchemaFile.load(option, AvroSchema.init(parsing:))
+        return try SchemaFile.load(option, AvroSchema.init(parsing:)).with(unions: options.text("unions"))
     }
 }

@@ -13,9 +13,17 @@ final class AvroTable: RangedTable {
     private let input: TableInput
     private let reader: AvroSchema?
     private let renames: AvroRenames
+    private let unions: String?
 
-    init(_ input: TableInput, fields: [Field], statistics: TableStatistics, reader: AvroSchema?, renames: AvroRenames) {
-        self.renames = renames
+    init(
+        _ input: TableInput,
+        fields: [Field],
+        statistics: TableStatistics,
+        reader: AvroSchema?,
+        renames: AvroRenames,
+        unions: String?
+    ) {
+        (self.renames, self.unions) = (renames, unions)
         (self.input, self.fields, self.statistics, self.reader) = (input, fields, statistics, reader)
     }
 
@@ -91,7 +99,7 @@ final class AvroTable: RangedTable {
                 let decoder =
                     if let last = self.current, last.file.schemaText == file.schemaText { last.decoder } else {
                         try AvroDecoder(
-                            writer: self.table.renames.applied(to: file.schema()),
+                            writer: self.table.renames.applied(to: file.schema()).with(unions: self.table.unions),
                             reader: self.table.reader,
                             fields: self.fields
                         )

@@ -34,7 +34,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         let subject = settings.text("subject") ?? "\(settings.texts.first ?? "")-\(message.part)"
         self.registry = try RegistryClient(message, context, subject: subject)
         self.given = try settings.text("schema").map { option throws(QueryError) in
-            try SchemaFile.load(option, Schema.init(file:))
+            try SchemaFile.load(option, Schema.init(file:)).with(unions: settings.text("unions"))
         }
         self.subject = RegistryClient.path(ofSubject: subject)
         guard self.registry == nil else { return }
@@ -67,7 +67,8 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
             )
         }
         let schema: Schema
-        do { schema = try Schema(registered: document.texts) } catch {
+        do { schema = try Schema(registered: document.texts).with(unions: self.context.settings.text("unions")) } catch
+        {
             throw error.prefixed(with: "cannot read the schema at \(path)")
         }
         self.schemas.withLock {

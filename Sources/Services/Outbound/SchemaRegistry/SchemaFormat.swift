@@ -20,7 +20,9 @@ package struct SchemaFormat: MessageFormat {
         let common =
             registry + [OptionDeclaration("schema", .text("a path")), OptionDeclaration("subject", .text("a subject"))]
         let (avro, protobuf) = (
-            common + [OptionDeclaration("register", .boolean)],
+            common + [
+                OptionDeclaration("register", .boolean), OptionDeclaration("unions", .word(AvroSchema.unionForms)),
+            ],
             common + [OptionDeclaration("message", .text("a message type"))]
         )
         return [
@@ -51,6 +53,9 @@ protocol MessageSchema: Sendable {
 
     init(file: [UInt8]) throws(QueryError)
     init(registered texts: [String]) throws(QueryError)
+
+    /// Returns the schema with a value of the option `unions`.
+    func with(unions form: String?) -> Self
 
     /// Checks that a frame names the selected message type of a schema file, and returns false if that is unknown.
     func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) -> Bool
@@ -105,6 +110,8 @@ extension ProtobufSchema: MessageSchema {
     static var hasMessageTypes: Bool { true }
 
     init(file: [UInt8]) throws(QueryError) { try self.init(descriptorSet: file) }
+
+    func with(unions form: String?) -> Self { self }
 
     init(registered texts: [String]) throws(QueryError) { try self.init(files: texts.map(Self.decode(base64:))) }
 
