@@ -120,6 +120,51 @@ class IcebergCommits(lake.WithCatalog):
         self.assertNotIn(untagged, [snapshot["snapshot-id"] for snapshot in self.metadata["snapshots"]])
         self.assertEqual(self.ids(), list(range(16)))
 
+    def replace_second_file(self):
+        """Adds a snapshot without the file of the row 1, as a deletion by another program does."""
+        self.insert(0, 1)
+        first, second = self.metadata["snapshots"]
+        copy = shutil.copy(first["manifest-list"].removeprefix("file://"), self.folder / "list.avro")
+        snapshot = second | {"snapshot-id": 7, "parent-snapshot-id": second["snapshot-id"], "sequence-number": 3,
+                             "manifest-list": str(copy), "summary": {"operation": "delete", "deleted-data-files": "1"}}
+        branch = {"action": "set-snapshot-ref", "ref-name": "main", "type": "branch", "snapshot-id": 7}
+        self.catalog.commit("shop.t", {"updates": [{"action": "add-snapshot", "snapshot": snapshot}, branch]})
+        self.metadata["properties"]["history.expire.max-snapshot-age-ms"] = "1"
+        return second["snapshot-id"]
+
+    def test_expiry_keeps_the_last_snapshot_that_lists_a_replaced_file(self):
+        last = self.replace_second_file()
+        self.insert(2, 3, 4)
+        self.assertEqual([self.ids(options=f"snapshot = '{last}'"), self.ids()], [[0, 1], [0, 2, 3, 4]])
+
+    def test_expiry_resumes_after_another_tool_has_expired_the_replacement(self):
+        self.replace_second_file()
+        self.insert(2)
+        del self.metadata["snapshots"][:-1]
+        self.insert(3, 4)
+        self.assertEqual(self.snapshot_count(), 1)
+
+    def test_expiry_keeps_a_detached_snapshot_that_lists_a_replaced_file(self):
+        last = self.replace_second_file()
+        self.insert(2)
+        self.metadata["snapshots"] = [snapshot for snapshot in self.metadata["snapshots"] if snapshot["snapshot-id"] != 7]
+        self.insert(3, 4)
+        self.assertEqual([self.ids(options=f"snapshot = '{last}'"), self.snapshot_count()], [[0, 1], 2])
+
+    def test_each_update_expires_one_snapshot(self):
+        self.insert(0, 1, 2)
+        self.metadata["properties"]["history.expire.max-snapshot-age-ms"] = "1"
+        with mock.patch.object(self.catalog, "commit", wraps=self.catalog.commit) as commit:
+            self.insert(3)
+        self.assertEqual([len(update["snapshot-ids"]) for update in commit.call_args.args[1]["updates"][1:]], [1, 1, 1])
+
+    def test_an_expiry_that_the_catalog_does_not_apply_causes_a_warning(self):
+        self.insert(0, 1, 2)
+        self.metadata["properties"]["history.expire.max-snapshot-age-ms"] = "1"
+        self.once(lambda commit: commit(), lambda commit: error(500, "failed"))
+        process = self.start("sql", table("id BIGINT") + "INSERT INTO t VALUES (3)")
+        self.assertIn("cannot expire the old snapshots", process.communicate(timeout=WAIT_SECONDS)[1])
+
     def test_a_growing_history_causes_a_warning(self):
         self.insert(0)
         first = self.metadata["snapshots"][0]

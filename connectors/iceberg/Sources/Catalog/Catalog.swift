@@ -76,9 +76,9 @@ struct TableUpdate {
                 ])
             )
         }
-        if !self.expired.isEmpty {
-            let ids = JSONValue.array(self.expired.map { JSONValue.count($0) })
-            updates.append(JSONValue(["action": .string("remove-snapshots"), "snapshot-ids": ids]))
+        // Catalogs that use an older version of Iceberg's Java library accept only one ID in each update.
+        for id in self.expired {
+            updates.append(JSONValue(["action": .string("remove-snapshots"), "snapshot-ids": .array([.count(id)])]))
         }
         if let snapshot = self.snapshot {
             var branch = self.branch(of: metadata)
