@@ -16,14 +16,16 @@ package final class DataWarnings: Hashable, Sendable {
     }
 
     /// A kind of warning that many records can trigger, and that is therefore deduplicated without taking the lock.
-    enum Frequent: UInt8 {
+    enum Frequent: UInt16 {
         case textExtreme = 1
         case formula = 2
         case repeatedHeader = 4
         case reorderedHeader = 8
         case swallowedLines = 16
         case movedColumns = 32
+        case tombstone = 64
         case unhandledTimer = 128
+        case lostOrigin = 256
     }
 
     /// The maximum number of distinct subjects for which warnings are reported.
@@ -39,7 +41,7 @@ package final class DataWarnings: Hashable, Sendable {
     private static let noteSeparator: Character = "\u{1F}"
 
     private let state = Mutex(State())  // tidy:allow subtasks share it, and lock it only to warn
-    private let reported = Atomic<UInt8>(0)
+    private let reported = Atomic<UInt16>(0)
 
     /// The layouts of the job's sinks, which are exchanged between processes in the same way as warnings.
     package let layouts = SinkLayouts()
@@ -101,7 +103,7 @@ package final class DataWarnings: Hashable, Sendable {
     }
 
     /// Reports a warning, unless one about the same subject has already been reported.
-    func report(_ text: String, about subject: String) {
+    package func report(_ text: String, about subject: String) {
         let receiver = self.state.withLock { state in
             state.subjects.count < Self.subjectLimit && state.subjects.insert(subject).inserted ? state.receiver : nil
         }

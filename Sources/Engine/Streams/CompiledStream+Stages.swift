@@ -196,7 +196,7 @@ extension CompiledStream {
             keepsKeys: keepsKeys,
             hasTimers: operation.hasTimers,
             recordBytesLimit: self.limits.memoryBytes,
-            context: RecordContext(tables: tables)
+            context: RecordContext(tables: tables, originWarnings: self.warnings)
         )
         return ProcessStage(
             operation,
@@ -244,7 +244,7 @@ extension CompiledStream {
             of: self.graph.edges[edge],
             decode: DecodeStep(format: .json),
             order: self.order,
-            context: RecordContext(tables: tables),
+            context: RecordContext(tables: tables, originWarnings: self.warnings),
             deadLetters: deadLetters
         )
         let name = self.isDataflow ? self.graph.stages[stage].name : self.operatorID(of: stage) ?? "stage \(stage + 1)"
@@ -272,7 +272,7 @@ extension CompiledStream {
         )
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),
-            context: RecordContext(tables: tables)
+            context: RecordContext(tables: tables, originWarnings: self.warnings)
         )
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),

@@ -13,7 +13,10 @@ package final class RecordMachine {
     /// Creates a machine that passes each emitted value to `receive`, which must not use the machine.
     package init(_ program: CompiledProgram, limits: MachineLimits, tables: [LookupTable], receive: @escaping Receiver)
     {
-        let host = CallbackHost(context: RecordContext(tables: tables), receive: receive)
+        let host = CallbackHost(
+            context: RecordContext(tables: tables, originWarnings: limits.warnings),
+            receive: receive
+        )
         self.machine = Machine(program: program, limits: limits, host: host)
     }
 

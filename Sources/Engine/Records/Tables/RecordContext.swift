@@ -31,7 +31,11 @@ package final class RecordContext {
     /// It is set only if a side output preserves headers.
     var headerReader: (any HeaderListingReader)?
 
-    init(tables: [LookupTable], sides: [SideStream] = []) {
+    /// The receiver of the warning about a lost origin, or nil in an operator that has the origins of its records.
+    private let originWarnings: DataWarnings?
+
+    init(tables: [LookupTable], sides: [SideStream] = [], originWarnings: DataWarnings? = nil) {
+        self.originWarnings = originWarnings
         self.tables = tables
         self.maps = tables.compactMap(\.live).map { LiveTableSlot($0) }
         self.sides = sides
@@ -64,6 +68,7 @@ package final class RecordContext {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        if self.originWarnings != nil { self.checkOrigin(for: builtin) }
         switch builtin {
         case .lookup: return try unsafe self.lookup(arguments, at: range, in: &arena)
         case .emitTo:
@@ -97,6 +102,26 @@ package final class RecordContext {
             } ?? .nil
         case .messageOffset: return self.message.map { Value($0.position) } ?? .nil
         default: throw unsafe EvaluationError.refusing(builtin, arguments, at: range)
+        }
+    }
+
+    /// Warns if a builtin returns nil only because this operator does not know where its record came from.
+    private func checkOrigin(for builtin: Builtin) {
+        switch builtin {
+        case .sourceName, .sourceFile: guard self.origin == nil else { return }
+        case .messageKey, .messageHeader, .messageTopic, .messagePartition, .messageOffset: break
+        default: return
+        }
+        self.originWarnings?.report(.lostOrigin) {
+            guard self.origin == nil else {
+                return
+                    "(\(builtin.name)) returns nil in a batch job; run a stream with --until-idle, or use SQL with a "
+                    + "METADATA column"
+            }
+            return
+                "(\(builtin.name)) returns nil, because a record loses its origin at a keyed stage, a join, a union or "
+                + "a source with several readers; copy the value into the record with a map step that is the first and "
+                + "only reader of the source"
         }
     }
 

@@ -54,6 +54,7 @@ package struct StepFlow: Hashable, Sendable {
 struct ProbeFunctions: Sendable {
     var fields: [[UInt8]] = []
     var timeFields: [String] = []
+    var time: (parameter: String, body: String)?
     var trace: FunctionIndex?
 
     init() {}
@@ -61,6 +62,7 @@ struct ProbeFunctions: Sendable {
     init(_ probe: StepProbe?, _ compiler: inout ProgramCompiler) throws(CompilationError) {
         self.fields = probe?.fields.map { Array($0.name.utf8) } ?? []
         self.timeFields = probe?.timeFields ?? []
+        self.time = probe?.time
         self.trace = try probe?.trace.map { closure throws(CompilationError) in try compiler.add(closure) }
     }
 }

@@ -65,7 +65,7 @@ final class SplitDecoder {
 }
 
 /// An error that occurred while determining a record's event time.
-enum RecordTimeError: Error, CustomStringConvertible {
+enum RecordTimeError: Error {
     case missing
     case wrongType(String)
     case outOfRange(Int64)
@@ -87,28 +87,28 @@ enum RecordTimeError: Error, CustomStringConvertible {
         return try self.check(whole)
     }
 
-    private static let parsingExample = ":time (lambda (event) (parse-time (get event :at)))"
-
-    private static func advice(_ unit: TimeUnit) -> String {
-        "; use :time (lambda (event) \(unit.milliseconds(of: "(get event :at)")))"
-    }
-
-    var description: String {
+    /// Describes the error, and suggests a correction of the program's `:time` function if it has one.
+    func reason(for function: (parameter: String, body: String)?) -> String {
+        func advice(_ introduction: String, _ convert: (String) -> String) -> String {
+            function.map { "; \(introduction) :time (lambda (\($0.parameter)) \(convert($0.body)))" } ?? ""
+        }
         switch self {
-        case .missing: "the source provides no timestamp for the record: set :time to specify its event time"
+        case .missing: return "the source provides no timestamp for the record: set :time to specify its event time"
         case .wrongType(let found):
-            ":time returned \(found), but must return an integer number of milliseconds since 1970"
-                + (found == TypeName.string ? "; use parse-time to convert a string: \(Self.parsingExample)" : "")
+            let problem = ":time returned \(found), but must return an integer number of milliseconds since 1970"
+            guard found == TypeName.string else { return problem }
+            return problem + advice("use parse-time to convert a string:") { "(parse-time \($0))" }
         case .fraction(let time):
-            "invalid event time \(time): expected milliseconds since 1970"
-                + (Int64(exactly: time.rounded(.down)).flatMap { TimeUnit(seemingOf: $0) } == .seconds
-                    ? ", but the value appears to be in seconds; use :time (lambda (event) (round (* 1000 (get event "
-                        + ":at))))"
-                    : "")
+            let problem = "invalid event time \(time): expected milliseconds since 1970"
+            guard let whole = Int64(exactly: time.rounded(.down)), TimeUnit(seemingOf: whole) == .seconds else {
+                return problem
+            }
+            return "\(problem), but the value appears to be in seconds" + advice("use") { "(round (* 1000 \($0)))" }
         case .outOfRange(let time):
-            "invalid event time \(time): expected milliseconds since 1970"
-                + (TimeUnit(seemingOf: time).map { ", but the value appears to be in \($0.name)\(Self.advice($0))" }
-                    ?? "")
+            let problem = "invalid event time \(time): expected milliseconds since 1970"
+            guard let unit = TimeUnit(seemingOf: time) else { return problem }
+            return "\(problem), but the value appears to be in \(unit.name)"
+                + advice("use") { unit.milliseconds(of: $0) }
         }
     }
 }

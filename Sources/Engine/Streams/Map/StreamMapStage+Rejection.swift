@@ -3,6 +3,15 @@ internal import ConnectorKit
 
 /// Error handling for individual records.
 extension StreamMapStage {
+    @inline(never)
+    mutating func reportTombstone(in split: Int) {
+        let name = self.splitName(split)
+        self.machine.workspace.limits.warnings?.report(.tombstone) {
+            "the stream skips tombstones (messages without a value), first in \(name), so results may keep deleted "
+                + "keys; to apply deletions, read the topic as a SQL table with a PRIMARY KEY"
+        }
+    }
+
     /// Skips the record or throws, depending on the error policy.
     mutating func reject(_ box: SplitDecoder, _ error: any Error) throws(EngineError) {
         switch error {
@@ -13,7 +22,9 @@ extension StreamMapStage {
         case let error as EngineError: throw error
         case let error as RecordTimeError:
             self.examineFailed(box)
-            let (reason, probe) = ("\(error)", self.policy == .fail ? self.probe : nil)
+            let (reason, probe) = (
+                error.reason(for: self.functions.probe.time), self.policy == .fail ? self.probe : nil
+            )
             try self.reject(box, reason: reason, range: nil) {
                 .undecodable(reason: reason + (probe?.missingTimeCause ?? ""), $0)
             }

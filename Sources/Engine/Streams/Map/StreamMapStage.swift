@@ -230,6 +230,7 @@ package struct StreamMapStage: ~Copyable {
     private mutating func process(_ message: StreamMessage) throws(EngineError) -> Bool {
         guard let value = unsafe message.value else {
             // A tombstone marks the deletion of a key and contains no record to process.
+            self.reportTombstone(in: self.context.begin(message))
             self.metrics.steps.filtered += 1
             self.metrics.records += 1
             return true

@@ -294,10 +294,11 @@ extension Lowering {
         }
         guard let function = AggregateName(rawValue: head) else {
             let names = AggregateName.allCases.map(\.rawValue)
+            let nearest = ["avg", "average"].contains(head) ? "mean" : NearestName.find(head, among: names)
             self.diagnostics.error(
                 "unknown-name",
                 "unknown aggregate \(head)",
-                help: (NearestName.find(head, among: names).map { "did you mean \($0)? " } ?? "")
+                help: (nearest.map { "did you mean \($0)? " } ?? "")
                     + "the aggregates are \(names.joined(separator: " "))",
                 at: parts[0].range
             )

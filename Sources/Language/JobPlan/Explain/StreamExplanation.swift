@@ -216,9 +216,13 @@ extension StreamStage.Operation {
 
 extension StreamDefinition {
     /// The `:time` function as a parameter name and a body, or nil if the source provides the event time.
-    package var timeExpression: (parameter: String, body: String)? {
-        guard let lambda = self.settings.time?.lambda, let parameter = lambda.parameters.first else { return nil }
-        return (parameter.name, ExpressionPrinter().text(lambda.body))
+    package var timeExpression: (parameter: String, body: String)? { self.settings.time?.printedParts }
+}
+
+extension Closure {
+    /// The name of the first parameter and the text of the body.
+    var printedParts: (parameter: String, body: String)? {
+        self.lambda.parameters.first.map { ($0.name, ExpressionPrinter().text(self.lambda.body)) }
     }
 }
 

@@ -24,6 +24,7 @@ extension FieldCheck {
         var named: [String: Records] = [:]
         for source in dataflow.sources {
             self.enter(source.part, of: whole)
+            self.checkFormat()
             let records = self.sourceRecords()
             _ = self.shape(ofOption: "time", in: records)
             named[source.name] = records

@@ -50,6 +50,7 @@ struct FieldCheck {
     // MARK: Jobs
 
     mutating func visitJob() {
+        self.checkFormat(map: self.lambda(self.option("map")))
         let record = self.record()
         _ = self.shape(of: self.option("time"), calledWith: record)
         if let processor = self.job.processor {

@@ -44,6 +44,12 @@ package struct StepProbe: Sendable {
     /// The names of the fields from which the event time is computed, which are the first of ``fields``.
     package let timeFields: [String]
 
+    /// The `:time` function as a parameter name and a body, or nil if there is none.
+    package let time: (parameter: String, body: String)?
+
+    /// The names of the ``fields`` that are read only after a union, so that any of its inputs may supply them.
+    package internal(set) var sharedFields: Set<String> = []
+
     /// The steps of a processor, or the `:map` of a streaming job.
     package let steps: [Step]
 
@@ -60,6 +66,7 @@ package struct StepProbe: Sendable {
         let others = map.expectedFields.filter { field in !times.contains { $0.name == field.name } }
         self.fields = Array((times + others).prefix(Self.fieldLimit))
         self.timeFields = times.prefix(Self.fieldLimit).map(\.name)
+        self.time = time?.printedParts
         self.steps = trace?.steps ?? [Step(name: ":map", range: map.closure.lambda.range, drops: true)]
         guard let function = trace?.function, self.steps.count(where: \.drops) > 1,
             !function.uses({ !$0.effects.isDisjoint(with: [.writes, .emits]) }, [])

@@ -2,6 +2,7 @@ package import ConnectorKit
 package import JobsCore
 package import Engine
 package import FluentSyntax
+internal import JobPlan
 
 /// A formatter that turns the errors of a stage into human-readable messages.
 package struct FailureText {
@@ -52,16 +53,24 @@ package struct FailureText {
         if reason.hasSuffix("?") {
             return "cannot decode the record at \(Self.text(of: place, line)): \(reason)\(record.dropFirst())"
         }
-        let extensions = place.resource.split(separator: "/").last?.lowercased().split(separator: ".").dropFirst() ?? []
-        let isTable = reason.hasSuffix("one JSON value per line") && extensions.contains { $0 == "csv" || $0 == "tsv" }
-        let advice = isTable ? "if the file is CSV, give its source :format 'csv :header true" : self.skipAdvice
+        let advice = (reason.hasSuffix("one JSON value per line") ? Self.csvAdvice(for: place) : nil) ?? self.skipAdvice
         return "cannot decode the record at \(Self.text(of: place, line)): \(reason); \(advice)\(record)"
+    }
+
+    private static func csvAdvice(for place: RecordPlace) -> String? {
+        guard let advice = FormatAdvice(path: place.resource), advice.isCSV else { return nil }
+        return "if the file is CSV, give its source \(advice.options)"
     }
 
     /// Returns the error message, including the input position and the program line.
     private func text(of error: EvaluationError, at place: RecordPlace) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ": \($0.text)" } ?? ""
+        var advice = "set :on-error 'skip to skip such records"
+        // No line of text has fields, so skipping such records would skip all of them.
+        if case .typeMismatch(Builtin.get.name, _, TypeName.string) = error.code {
+            advice = Self.csvAdvice(for: place) ?? advice
+        }
         let diagnostic = Diagnostic(
             .error,
             error.code.name,
@@ -69,7 +78,7 @@ package struct FailureText {
             help: place.isGroup
                 ? "the error occurred while processing \(place.resource)\(self.misfit(among: place, error))"
                 : "the error occurred while evaluating the record at \(Self.text(of: place, line))\(record)"
-                    + (error.code.isProgramFault ? "" : "\nhelp: set :on-error 'skip to skip such records"),
+                    + (error.code.isProgramFault ? "" : "\nhelp: \(advice)"),
             at: error.range
         )
         return DiagnosticRenderer(source: self.source).text(diagnostic)

@@ -65,6 +65,9 @@ struct DataflowLowering {
 
         /// The reason why the result is updating, or nil; an updating result has one branch per sink.
         var updates: DataflowQuery.Updates?
+
+        /// The last flow that united the branch with others, and the number of ``steps`` before the first such flow.
+        var union: (flow: String, stepCount: Int)?
     }
 
     let dataflow: DataflowDefinition
@@ -150,7 +153,10 @@ struct DataflowLowering {
     private mutating func input(of flow: DataflowDefinition.Flow) -> [Branch] {
         switch flow.head {
         case .name, .union:
-            let branches = flow.head.inputs.flatMap { self.branches(of: $0, at: flow.range) }
+            var branches = flow.head.inputs.flatMap { self.branches(of: $0, at: flow.range) }
+            for (index, branch) in branches.enumerated() where flow.head.inputs.count > 1 {
+                branches[index].union = (flow.name, branch.union?.stepCount ?? branch.steps.count)
+            }
             self.refuseUpdates(branches, in: "another flow", at: flow.range)
             guard branches.count > StreamGraph.edgeLimit else { return branches }
             self.refuseSize(at: flow.range)
@@ -267,16 +273,20 @@ struct DataflowLowering {
                 at: range
             )
         }
-        self.graph.edges.append(
-            StreamGraph.Edge(
-                producer: branch.producer,
-                consumer: consumer,
-                map: map,
-                columnCount: emission.isPacked ? 1 : emission.columns?.count ?? 1,
-                hasSteps: !steps.isEmpty,
-                trace: StepTrace(steps, range: range)
-            )
+        var edge = StreamGraph.Edge(
+            producer: branch.producer,
+            consumer: consumer,
+            map: map,
+            columnCount: emission.isPacked ? 1 : emission.columns?.count ?? 1,
+            hasSteps: !steps.isEmpty,
+            trace: StepTrace(steps, range: range)
         )
+        if let (flow, stepCount) = branch.union {
+            edge.union = StreamGraph.Union(flow: flow, reader: range)
+            edge.ownMap =
+                RecordMapping(steps: steps.prefix(stepCount), group: .none, sides: nil, columns: nil, range: range).map
+        }
+        self.graph.edges.append(edge)
         if self.graph.edges.count == StreamGraph.edgeLimit + 1 { self.refuseSize(at: range) }
     }
 

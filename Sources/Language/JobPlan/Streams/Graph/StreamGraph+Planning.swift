@@ -24,6 +24,12 @@ extension StreamPlan {
                 trace: edge.trace,
                 parameters: options.parameters
             )
+            if let own = edge.ownMap, let probe = graph.edges[index].probe {
+                let fields = WholeMap(Inliner.inlined(own, role: "map", in: context).closure).expectedFields
+                graph.edges[index].probe?.sharedFields = Set(probe.fields.map(\.name)).subtracting(
+                    fields.map(\.name) + probe.timeFields
+                )
+            }
             guard case .source(let source) = edge.producer else { continue }
             rewrites.append(graph.sources[source].project(for: map, parameters: options.parameters))
         }

@@ -108,6 +108,18 @@ package struct StreamGraph: Sendable {
         ///
         /// Such an edge carries opaque batches to an external stage, or formatted records to a sink.
         package internal(set) var isExternal = false
+
+        /// The union whose records the edge carries together with other edges, if any.
+        package internal(set) var union: Union?
+
+        /// The function of the steps that precede ``union``.
+        var ownMap: Closure?
+    }
+
+    /// The identity of the edges that carry the inputs of a union to one step.
+    package struct Union: Hashable, Sendable {
+        let flow: String
+        let reader: SourceRange
     }
 
     package internal(set) var sources: [Source] = []

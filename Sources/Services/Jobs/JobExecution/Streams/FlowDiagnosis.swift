@@ -14,6 +14,11 @@ struct FlowDiagnosis {
     let findings: [OperatorFindings]
     let rejectedCount: Int64
 
+    /// Whether all sources end, so that an input without records is empty rather than quiet.
+    let isBounded: Bool
+
+    private typealias Input = (edge: StreamGraph.Edge, flow: StepFlow)
+
     /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
@@ -62,13 +67,15 @@ struct FlowDiagnosis {
 
     /// A description of the fields that the program reads but that are missing from every sampled record.
     var missingFields: String? {
-        var texts: [String] = []
+        var inputs = self.graph.edges.map { Input($0, StepFlow()) }
+        var sampled: [Int] = []
         for (index, found) in self.findings.enumerated() {
-            for (edge, flow) in zip(self.edges(ofOperator: index), [found.steps] + found.steps.siblings)
-            where flow.examined > 0 {
-                if let text = self.missingFields(on: self.graph.edges[edge], flow) { texts.append(text) }
+            for (edge, flow) in zip(self.edges(ofOperator: index), [found.steps] + found.steps.siblings) {
+                inputs[edge].flow = flow
+                if flow.examined > 0 { sampled.append(edge) }
             }
         }
+        let texts = sampled.compactMap { self.missingFields(on: inputs[$0].edge, inputs[$0].flow, among: inputs) }
         return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }
 
@@ -79,7 +86,21 @@ struct FlowDiagnosis {
         return edges.filter { self.graph.edges[$0].isExternal } + edges.filter { !self.graph.edges[$0].isExternal }
     }
 
-    private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow) -> String? {
+    /// Returns whether another input of an edge's union has a field, or may have it.
+    private func unionSupplies(_ name: String, to edge: StreamGraph.Edge, among inputs: [Input]) -> Bool {
+        guard edge.probe?.sharedFields.contains(name) == true else { return false }
+        return inputs.contains { other, flow in
+            guard other.union == edge.union else { return false }
+            guard flow.received > 0 else { return !self.isBounded }
+            // The records that an input's own steps compute are not sampled.
+            guard flow.examined > 0, let index = other.probe?.fields.firstIndex(where: { $0.name == name }) else {
+                return true
+            }
+            return flow.seenFields & 1 << index != 0
+        }
+    }
+
+    private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> String? {
         var fields = edge.probe?.fields.map(\.name) ?? []
         var records = flow.examined < flow.received ? " in a sample of \(Quantity.exact(flow.examined))" : ""
         var introduction = "the first record has"
@@ -88,7 +109,7 @@ struct FlowDiagnosis {
             (records, introduction) = (" of \(self.graph.sources[source].name)", "the undeclared fields include")
         }
         let missing = fields.indices.prefix(StepProbe.fieldLimit).filter { flow.seenFields & 1 << $0 == 0 }
-            .prefix(Self.fieldLimit)
+            .filter { !self.unionSupplies(fields[$0], to: edge, among: inputs) }.prefix(Self.fieldLimit)
         guard !missing.isEmpty else { return nil }
         let names = missing.map { index in
             fields[index] + (edge.probe.map { " (line \(self.line($0.fields[index].range)))" } ?? "")

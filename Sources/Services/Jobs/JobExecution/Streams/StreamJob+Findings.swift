@@ -32,7 +32,8 @@ extension StreamJob {
             source: self.source,
             external: self.stream.external,
             findings: self.counters.operatorFindings,
-            rejectedCount: self.counters.rejectedRecords
+            rejectedCount: self.counters.rejectedRecords,
+            isBounded: self.endpoints.sources.areBounded
         )
     }
 
