@@ -2,6 +2,7 @@ package import Columns
 package import ConnectorKit
 package import SQLBinder
 package import StreamQuery
+internal import Synchronization
 internal import TableFormats
 package import TableKit
 
@@ -25,6 +26,8 @@ package final class StreamInputTable: StreamTable {
     let layout: MessageLayout
     /// The ranges of a topic that batch queries read, or nil for any other table.
     private let listing: LogTable.Listing?
+
+    private let hasSkippedTombstone = Atomic(false)
 
     /// The source of a table that has no connector.
     package let ownSource: (any Source)?
@@ -176,4 +179,18 @@ package final class StreamInputTable: StreamTable {
 
 extension StreamInputTable: InferredTable {
     package var inference: InferenceNotes { (self.stored as? any InferredTable)?.inference ?? InferenceNotes() }
+}
+
+extension StreamInputTable {
+    /// Warns once for all decoders if messages that have produced no row include a tombstone.
+    func reportTombstones(in block: MessageBlock, _ range: Range<Int>, _ decoded: DecodedMessages) {
+        guard !self.hasSkippedTombstone.load(ordering: .relaxed),
+            !decoded.tombstones.isEmpty || range.contains(where: { unsafe block[$0].value == nil }),
+            !self.hasSkippedTombstone.exchange(true, ordering: .relaxed)
+        else { return }
+        self.layout.warn(
+            "the query skips the tombstones (messages without a value) of '\(self.summary)', so results may keep "
+                + "deleted keys; to apply deletions, give the table a PRIMARY KEY"
+        )
+    }
 }

@@ -10,6 +10,7 @@ struct RecordDecoding {
     let text: TextDecoder?
     private let values: any MessageDecoder
     private let keys: (any MessageDecoder)?
+    private let table: StreamInputTable
     private let layout: MessageLayout
     private let fields: [Int]
     private let unchanged: UnchangedValues?
@@ -39,6 +40,7 @@ struct RecordDecoding {
         }
         self.keys = keys.fields.isEmpty ? nil : try layout.keys?.makeDecoder(keys)
         self.text = self.values as? TextDecoder
+        self.table = table
         self.layout = layout
         self.fields = fields
         self.unchanged = layout.envelope == nil ? nil : table.unchangedValues(in: fields)
@@ -51,10 +53,13 @@ struct RecordDecoding {
     func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages {
         var decoded = try self.values.decode(block, in: range)
         guard !self.layout.values.carriesChanges else { return decoded }
-        if decoded.records.count < range.count, self.layout.envelope == nil,
-            !self.layout.primaryKey.isEmpty || self.layout.hasTombstoneRows
-        {
-            Self.addDeletions(of: block, in: range.lowerBound..<(decoded.end ?? range.upperBound), to: &decoded)
+        if decoded.records.count < range.count, self.layout.envelope == nil {
+            let consumed = range.lowerBound..<(decoded.end ?? range.upperBound)
+            if self.layout.primaryKey.isEmpty, !self.layout.hasTombstoneRows {
+                self.table.reportTombstones(in: block, consumed, decoded)
+            } else {
+                Self.addDeletions(of: block, in: consumed, to: &decoded)
+            }
             if self.layout.hasTombstoneRows { decoded.changes = ChangeBatch(decoded.changes.rows) }
         }
         try self.complete(&decoded, from: block)

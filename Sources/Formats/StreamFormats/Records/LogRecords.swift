@@ -34,6 +34,7 @@ private final class LogRecords: SourceReader {
     /// Whether the CSV reader still expects the start of the resource, from which it takes no records.
     private var needsHead: Bool
     private var next = 0
+    private var hasSkippedTombstone = false
     private var line = TextWriter()
 
     init(_ source: DecodedLog, _ split: Split, framing: Framing) throws(ConnectorError) {
@@ -56,6 +57,7 @@ private final class LogRecords: SourceReader {
             }
             let message = cursor.block[self.next]
             guard let value = unsafe message.value else {
+                if !exchange(&self.hasSkippedTombstone, with: true) { self.reportTombstones() }
                 self.next += 1
                 continue
             }
@@ -78,6 +80,13 @@ private final class LogRecords: SourceReader {
             return .block
         }
         return .end
+    }
+
+    private func reportTombstones() {
+        self.losses.report(
+            "the job skips the tombstones (messages without a value) of \(self.summary), so results may keep "
+                + "deleted keys; to apply deletions, read the topic as a SQL table with a PRIMARY KEY"
+        )
     }
 
     private func reportKeys() {

@@ -7,8 +7,7 @@ extension Source {
         guard let warnings, let reporting = self.capabilities.variants.reportingLosses else { return self }
         var losses = LossWarnings()
         losses.dropsKeys = dropsKeys
-        // A note has a subject and a text, each of which follows a unit separator.
-        losses.report = { _ = warnings.accept(note: "\u{1F}\($0)\u{1F}\($0)") }
+        losses.report = { warnings.report($0, about: $0) }
         return reporting(losses)
     }
 }

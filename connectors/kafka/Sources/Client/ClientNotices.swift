@@ -13,6 +13,7 @@ final class ClientNotices: Sendable {
         var reportCount = 0
         var undelivered: UndeliveredRecord?
         var returned: [ReturnedRecord] = []
+        var offsets = AppendedOffsets()
     }
 
     private let state = Mutex(State())
@@ -97,18 +98,32 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.failure = $0.failure ?? failure }
     }
 
-    /// Stores the delivery report for an acknowledged or undeliverable record.
-    func report(_ undelivered: UndeliveredRecord?, returned: ReturnedRecord? = nil) {
+    /// The offsets of the acknowledged records, which a producer takes over from the one that it replaces.
+    var offsets: AppendedOffsets {
+        get { self.state.withLock { $0.offsets } }
+        set { self.state.withLock { $0.offsets = newValue } }
+    }
+
+    /// Returns whether the offsets have moved backwards since the last call.
+    func takeRewind() -> Bool { self.state.withLock { exchange(&$0.offsets.hasRewound, with: false) } }
+
+    /// Stores the delivery report for an acknowledged record.
+    func acknowledge(_ offset: Int64, in partition: Int32) {
+        self.state.withLock { state in
+            state.reportCount += 1
+            state.warning = nil
+            state.offsets.add(offset, in: Int(partition))
+        }
+    }
+
+    /// Stores the delivery report for an undeliverable record.
+    func report(_ undelivered: UndeliveredRecord, returned: ReturnedRecord? = nil) {
         self.state.withLock { state in
             state.reportCount += 1
             if let returned { state.returned.append(returned) }
-            if let undelivered {
-                // A record that was only dropped may be reported before the record that caused the failure.
-                let isCause = state.undelivered?.failure.kind == .dropped && undelivered.failure.kind != .dropped
-                if state.undelivered == nil || isCause { state.undelivered = undelivered }
-            } else {
-                state.warning = nil
-            }
+            // A record that was only dropped may be reported before the record that caused the failure.
+            let isCause = state.undelivered?.failure.kind == .dropped && undelivered.failure.kind != .dropped
+            if state.undelivered == nil || isCause { state.undelivered = undelivered }
         }
     }
 }

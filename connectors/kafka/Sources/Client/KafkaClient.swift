@@ -211,7 +211,7 @@ private func receiveReport(
 ) {
     guard let notices = unsafe notices(opaque), let message = unsafe message else { return }
     guard unsafe message.pointee.err != RD_KAFKA_RESP_ERR_NO_ERROR else {
-        notices.report(nil)
+        unsafe notices.acknowledge(message.pointee.offset, in: message.pointee.partition)
         return
     }
     let key = unsafe message.pointee.key.map { key in

@@ -17,6 +17,9 @@ struct TopicDirectory: ~Copyable {
     /// The timeout for a broker to automatically create a missing topic.
     private static let creationTimeout = Duration.seconds(5)
 
+    /// The time that a broker is given to learn of a topic whose creation has been acknowledged.
+    static let propagationTimeout = Duration.seconds(2)
+
     /// The delay between attempts, and the timeout of the first attempt.
     private static let retryMilliseconds: Int32 = 100
     private static let firstTryMilliseconds: Int32 = 2_000
@@ -63,10 +66,11 @@ struct TopicDirectory: ~Copyable {
         try self.metadata(of: nil, "list the topics").map(\.name).sorted()
     }
 
-    /// Returns the partitions of a topic in order, and throws if the topic does not exist.
-    func partitions(of topic: String) throws(ConnectorError) -> [TopicPartition] {
+    /// Returns the partitions of a topic in order, and throws if the topic does not exist within `timeout`.
+    func partitions(of topic: String, waiting timeout: Duration = .zero) throws(ConnectorError) -> [TopicPartition] {
         let attempt = "list the partitions of topic \(topic)"
-        let creation = TimeLimit(self.createsTopics ? Self.creationTimeout : .zero)
+        let creation = TimeLimit(self.createsTopics ? Self.creationTimeout : timeout)
+        var silence = timeout > Self.propagationTimeout ? TimeLimit(Self.propagationTimeout) : nil
         while true {
             let found = try self.metadata(of: topic, attempt).first { $0.name == topic }
             let failure = found?.failure ?? (found == nil ? KafkaFailure(RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC) : nil)
@@ -75,7 +79,19 @@ struct TopicDirectory: ~Copyable {
                 return (0..<count).map { TopicPartition(topic: topic, partition: Int32($0)) }
             }
             let isTransient = failure.kind == .unsettled || failure.kind == .unknownTopic && !creation.isOver
-            guard isTransient, !self.limit.isOver else { throw self.error(failure, attempt) }
+            // A request near the deadline would time out, and hide that the topic is missing.
+            let margin = failure.kind == .unknownTopic ? Self.firstTryMilliseconds / 2 : 0
+            guard isTransient, self.limit.milliseconds() > margin else {
+                throw self.error(failure, attempt)
+            }
+            if failure.kind == .unknownTopic, silence?.isOver == true {
+                silence = nil
+                let text = "topic \(topic) does not exist in \(self.configuration)"
+                self.notify(text)
+                ConnectorCaller.current?.warn?(
+                    "\(text); the stream waits up to \(timeout.components.seconds) seconds for it"
+                )
+            }
             self.client.serve(milliseconds: Self.retryMilliseconds)
         }
     }
@@ -101,6 +117,10 @@ struct TopicDirectory: ~Copyable {
         defer { unsafe rd_kafka_group_list_destroy(list) }
         return (0..<Int(unsafe list.pointee.group_cnt)).contains { index in
             let found = unsafe list.pointee.groups[index]
+            // librdkafka describes only the groups that ListGroups has returned. DescribeGroups denies that such a group
+            // exists if its consumers use the protocol of Kafka 4.
+            let state = unsafe found.state.map { unsafe String(cString: $0) }
+            if unsafe state == "Dead" || found.err == RD_KAFKA_RESP_ERR_GROUP_ID_NOT_FOUND { return true }
             // A group keeps its protocol type after its last member has left.
             return unsafe found.member_cnt > 0 || (found.protocol_type?.pointee ?? 0) != 0
         }

@@ -41,7 +41,7 @@ struct KafkaConfiguration: Sendable {
     init(brokers: String, group: String? = nil, properties: [String: String] = [:]) {
         self.brokers = brokers
         self.group = group
-        self.properties = properties
+        self.properties = KafkaProperty.withoutTopicPrefixes(properties)
     }
 
     /// Creates the configuration from a connector's settings and the defaults.
@@ -64,7 +64,7 @@ struct KafkaConfiguration: Sendable {
             properties = properties.filter { name, _ in !["security.", "sasl.", "ssl."].contains { name.hasPrefix($0) }
             }
         }
-        self.properties = properties
+        self.properties = KafkaProperty.withoutTopicPrefixes(properties)
     }
 
     /// Returns the value of a property, if it was set.

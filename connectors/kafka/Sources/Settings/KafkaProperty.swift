@@ -75,6 +75,16 @@ enum KafkaProperty {
         self.kind(of: name) ?? self.kind(of: String(name.trimmingPrefix("topic.")))
     }
 
+    /// Returns the properties under their plain names; a name with the prefix `topic.` takes precedence.
+    static func withoutTopicPrefixes(_ properties: [String: String]) -> [String: String] {
+        var plain = properties
+        for (name, value) in properties where self.kind(of: name) == nil && self.kind(ofAlias: name) != nil {
+            plain[name] = nil
+            plain[String(name.trimmingPrefix("topic."))] = value
+        }
+        return plain
+    }
+
     private static func refusal(ofFile path: String) -> String? {
         GuardedPaths.include(path) ? "programs cannot open the files of their node; give the job its own file" : nil
     }

@@ -71,6 +71,8 @@ struct DeliverySession: ~Copyable {
         self.markerReader = consume markerReader
     }
 
+    var notices: ClientNotices { self.producer.client.notices }
+
     /// The first record that the producer accepted but could not deliver.
     var undelivered: UndeliveredRecord? { self.producer.client.notices.undelivered }
 

@@ -18,8 +18,12 @@ final class KafkaDelivery: CapableDelivery {
     private let identity: DeliveryIdentity
     private let configuration: KafkaConfiguration
     private let interruption = Interruption()
+    private let witness: OutputWitness
     private var session: DeliverySession?
     private var ownership = MarkerOwnership(writer: String(UInt64.random(in: 0...UInt64.max), radix: 36))
+
+    /// The reports of the latest session, which outlive it.
+    private var notices: ClientNotices?
 
     /// The error that ended this delivery, such as fencing; every later call fails with it.
     private var permanentError: ConnectorError?
@@ -34,7 +38,8 @@ final class KafkaDelivery: CapableDelivery {
     /// The topic's number of partitions, which is lower than that of ``partitions`` if it has been created again.
     private var topicSize: Int?
 
-    init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration) {
+    init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration, _ witness: OutputWitness) {
+        self.witness = witness
         self.topic = topic
         self.identity = identity
         self.configuration = configuration
@@ -76,6 +81,9 @@ final class KafkaDelivery: CapableDelivery {
         let marker = checkpoint.map { DeliveryMarker(checkpoint: $0, writer: session.markerWriter) }
         try self.checkOwnership(of: marker)
         self.ownership.didRead(marker)
+        self.witness.start(self.configuration)
+        session.notices.offsets = self.notices?.offsets ?? self.witness.offsets
+        self.notices = session.notices
         self.session = consume session
         return checkpoint
     }
@@ -145,6 +153,7 @@ final class KafkaDelivery: CapableDelivery {
                 )
             }
             try self.session?.flush()
+            if let notices = self.notices { self.witness.check(notices) }
             try self.session?.mark(checkpoint, by: self.ownership.writer)
             self.ownership.willCommit(checkpoint)
             try self.session?.commit(checkpoint)

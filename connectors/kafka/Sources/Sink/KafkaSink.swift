@@ -7,6 +7,12 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     let topic: String
     public let wantsExactlyOnce: Bool?
     let configuration: KafkaConfiguration
+    private let witness: OutputWitness
+
+    init(topic: String, wantsExactlyOnce: Bool?, configuration: KafkaConfiguration) {
+        (self.topic, self.wantsExactlyOnce, self.configuration) = (topic, wantsExactlyOnce, configuration)
+        self.witness = OutputWitness(topic: topic)
+    }
 
     public var summary: String { "Kafka topic \(self.topic)" }
 
@@ -19,6 +25,7 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     /// A missing topic is created if the brokers create topics automatically.
     public func prepareStream() throws(ConnectorError) {
         _ = try TopicDirectory(self.configuration, createsTopics: true).partitions(of: self.topic)
+        self.witness.start(self.configuration)
     }
 
     public func makeStreamWriter(
@@ -26,11 +33,11 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        try KafkaWriter(topic: self.topic, self.configuration, wake: wake)
+        try KafkaWriter(topic: self.topic, self.configuration, self.witness, wake: wake)
     }
 
     public func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery {
-        KafkaDelivery(topic: self.topic, identity, self.configuration)
+        KafkaDelivery(topic: self.topic, identity, self.configuration, self.witness)
     }
 
     public func prepare() throws(ConnectorError) {
@@ -61,10 +68,17 @@ extension KafkaSink: CapableSink {
     package var sinkCapabilities: SinkCapabilities {
         let partitioner = KeyPartitioner(self.configuration)
         return .init {
-            ($0.probe, $0.sharing) = (self.probe, WriterSharing())
+            $0.probe = self.probe
+            $0.sharing = WriterSharing(join: { _, _ in
+                self.witness.start(self.configuration)
+                return true
+            })
             $0.partitioning = OutputPartitioning(
                 count: { () throws(ConnectorError) in
-                    try TopicDirectory(self.configuration).partitions(of: self.topic).count
+                    try TopicDirectory(self.configuration).partitions(
+                        of: self.topic,
+                        waiting: TopicDirectory.propagationTimeout
+                    ).count
                 },
                 assign: { partitioner.assign($0, from: $1, count: $2, to: &$3) }
             )

@@ -12,6 +12,7 @@ final class KafkaWriter: StreamWriter {
     private let topic: String
     private let configuration: KafkaConfiguration
     private let wake: @Sendable () -> Void
+    private let witness: OutputWitness
     private var producer: TopicProducer?
     private var notices: ClientNotices
 
@@ -25,12 +26,15 @@ final class KafkaWriter: StreamWriter {
     init(
         topic: String,
         _ configuration: KafkaConfiguration,
+        _ witness: OutputWitness,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) {
+        self.witness = witness
         self.topic = topic
         self.configuration = configuration
         self.wake = wake
         let producer = try Self.makeProducer(topic, configuration, wake)
+        producer.client.notices.offsets = witness.offsets
         self.notices = producer.client.notices
         self.producer = consume producer
     }
@@ -91,6 +95,7 @@ final class KafkaWriter: StreamWriter {
     /// Returns whether the current producer has accepted all of those records.
     private func serve() throws(ConnectorError) -> Bool {
         self.producer?.client.serve()
+        self.witness.check(self.notices)
         if self.notices.undelivered != nil || self.notices.failure != nil { try self.replaceProducer() }
         guard self.resentCount < self.returned.count else { return true }
         try self.accept(self.returned, from: &self.resentCount)
@@ -127,6 +132,7 @@ final class KafkaWriter: StreamWriter {
         self.returned = backlog
         self.resentCount = 0
         let producer = try Self.makeProducer(self.topic, self.configuration, self.wake)
+        producer.client.notices.offsets = self.notices.offsets
         self.notices = producer.client.notices
         self.producer = consume producer
     }

@@ -14,7 +14,9 @@ struct KeyPartitioner: Sendable {
     private let shortestKey: Int
 
     init(_ configuration: KafkaConfiguration) {
-        let name = configuration.value(of: "partitioner") ?? ProducerProperties.preset["partitioner"] ?? ""
+        let given = configuration.value(of: "partitioner") ?? ProducerProperties.preset["partitioner"] ?? ""
+        // The library removes the leading white space of every property.
+        let name = given.drop(while: \.isWhitespace)
         let hashes: [(prefix: String, hash: Hash)] = [("murmur2", .murmur2), ("consistent", .crc32), ("fnv1a", .fnv1a)]
         self.hash = hashes.first { name.hasPrefix($0.prefix) }?.hash
         self.shortestKey = name == "consistent_random" ? 1 : name.hasSuffix("_random") ? 0 : -1

@@ -23,6 +23,9 @@ public struct KafkaSource: Source, StreamSource {
     /// The callback that receives a description of what the source is waiting for.
     private(set) var notify: @Sendable (String) -> Void = { _ in }
 
+    /// The time for which a new job waits for a missing topic, which is longer if it can report that it is waiting.
+    private var topicTimeout = TopicDirectory.propagationTimeout
+
     init(topics: TopicSelection, start: StartPosition, configuration: KafkaConfiguration) {
         self.topics = topics
         self.start = start
@@ -33,6 +36,7 @@ public struct KafkaSource: Source, StreamSource {
     public func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource {
         var source = self
         source.notify = notify
+        source.topicTimeout = TopicDirectory.timeout
         return source
     }
 
@@ -42,7 +46,7 @@ public struct KafkaSource: Source, StreamSource {
         guard !self.hasEnd else {
             throw ConnectorError(.user, retry: .never, "cannot use :until in a stream: \(StartPosition.endRefusal)")
         }
-        return self.monitor.noteDiscovered(try self.discoverSplits(from: self.start))
+        return self.monitor.noteDiscovered(try self.discoverSplits(from: self.start, waiting: self.topicTimeout))
     }
 
     /// Returns the splits with their earliest positions.
@@ -86,7 +90,7 @@ public struct KafkaSource: Source, StreamSource {
     }
 
     package func ranges(isWhole: Bool, noting note: (String) -> Void) throws(ConnectorError) -> [LogRange] {
-        let splits = try self.discoverSplits(from: isWhole ? .earliest : self.start)
+        let splits = try self.discoverSplits(from: isWhole ? .earliest : self.start, waiting: self.topicTimeout)
         let partitions = try splits.map(TopicPartition.init(split:))
         // The high watermarks are requested first, so that only an open transaction can keep an end below them.
         let highs =
@@ -109,10 +113,15 @@ public struct KafkaSource: Source, StreamSource {
 
     // MARK: - Discovery
 
-    private func discoverSplits(from start: StartPosition) throws(ConnectorError) -> [StreamSplit] {
+    private func discoverSplits(
+        from start: StartPosition,
+        waiting timeout: Duration = .zero
+    ) throws(ConnectorError) -> [StreamSplit] {
         let directory = try TopicDirectory(self.configuration, notify: self.notify)
         var partitions: [TopicPartition] = []
-        for topic in try self.topicNames(directory) { partitions += try directory.partitions(of: topic) }
+        for topic in try self.topicNames(directory) {
+            partitions += try directory.partitions(of: topic, waiting: timeout)
+        }
         guard partitions.count <= TopicDirectory.partitionLimit else {
             let limit = TopicDirectory.partitionLimit
             let message =

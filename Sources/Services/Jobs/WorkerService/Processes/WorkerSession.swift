@@ -26,6 +26,9 @@ package struct PreparedJob: Sendable {
     /// Sinks without a ticket are always relayed.
     package var relayedSinks: Set<Int> = []
 
+    /// The warnings about the messages that the tables of a SQL query read.
+    package var messageWarnings: DataWarnings?
+
     /// A function that converts an engine error into a human-readable failure.
     package let failure: @Sendable (EngineError) -> JobFailure
 
@@ -243,6 +246,7 @@ package final class WorkerSession: Sendable {
             switch try prepare(description) {
             case .job(var prepared):
                 prepared.work.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                prepared.messageWarnings?.deliver { [weak self] in self?.send(.note($0)) }
                 let sinks = prepared.work.sinks.enumerated().map { [relayed = prepared.relayedSinks] index, sink in
                     relayed.contains(index) || description.sinkTickets[index] == nil
                         ? self.relayed(sink, at: index) : sink
@@ -255,6 +259,9 @@ package final class WorkerSession: Sendable {
                 }
             case .stream(let prepared):
                 prepared.stream.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                prepared.messageWarnings?.deliver { [weak self] in
+                    self?.send(.note(HealthWarning(.other, .note, $0).note))
+                }
                 prepared.sources.reportWarnings { [weak self] in self?.send(.note($0.note)) }
                 let member = try self.makeMember(prepared)
                 self.state.withLock { $0.member = member }

@@ -35,7 +35,8 @@ package final class WorkerSinks: WorkerOutput {
 
     package func join(_ plan: SinkPlan, _ context: WorkerOutputContext) -> (any StreamSink)? {
         do throws(ConnectorError) {
-            return try ConnectorCaller(warn: context.warn) { false }.run { () throws(ConnectorError) in
+            let caller = ConnectorCaller(warn: context.warn, warnOfLoss: context.warnOfLoss) { false }
+            return try caller.run { () throws(ConnectorError) in
                 try self.open(plan.sink).flatMap { sink throws(ConnectorError) in try self.join(sink, plan, context) }
             }
         } catch {

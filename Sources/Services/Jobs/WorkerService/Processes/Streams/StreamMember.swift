@@ -21,6 +21,9 @@ package struct PreparedStream: Sendable {
     /// The worker's own sinks, or nil if it can only send its output to the manager.
     package var output: (any WorkerOutput)?
 
+    /// The warnings about the messages that the tables of a SQL query read.
+    package var messageWarnings: DataWarnings?
+
     package init(
         stream: CompiledStream,
         sources: StreamSources,
@@ -215,7 +218,8 @@ final class StreamMember: Sendable {
                 manager: { [requests] message throws(ConnectorError) in
                     _ = try requests.ask(.serve(description.sink, message))
                 },
-                warn: { [note] in note(HealthWarning(.other, .note, $0).note) }
+                warn: { [note] in note(HealthWarning(.other, .note, $0).note) },
+                warnOfLoss: { [note] in note(HealthWarning(.lostOutput, .warning, $0).note) }
             )
             let plan = opening.sharing?.sinks.first { $0.sink == description.sink }
             return plan.flatMap { self.prepared.output?.join($0, context) }

@@ -63,8 +63,9 @@ package enum WorkerQuery {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         let (text, offset) = (QueryText(source, parameters: description.parameters), plan.members[0].offset)
         do throws(QueryError) {
-            let formats = FormatCatalog(connectors: connectors)
-            let streamFormats = StreamFormats(formats: formats, connectors: connectors)
+            let (formats, warnings) = (FormatCatalog(connectors: connectors), DataWarnings())
+            let messages = FormatCatalog(connectors: connectors) { warnings.report($0, about: $0) }
+            let streamFormats = StreamFormats(formats: messages, connectors: connectors)
             let tables = DescribedTables(plan, formats, streamFormats)
             tables.stored = StoredScope(pinnedIn: description.source)
             tables.generation = plan.stream?.generation ?? generation
@@ -79,13 +80,17 @@ package enum WorkerQuery {
                 guard let planned, WorkerPlan.digest(of: planned.explained) == plan.digest else {
                     throw Self.differentPlan
                 }
-                return .stream(try Self.prepared(planned, description, text, hasCheckpoints: stream.hasCheckpoints))
+                var prepared = try Self.prepared(planned, description, text, hasCheckpoints: stream.hasCheckpoints)
+                prepared.messageWarnings = warnings
+                return .stream(prepared)
             }
             let resources = PlannedQuery.Resources(description, isDistributed: true)
             var planned = try PlannedQuery(draft, formats: formats, resources: resources)
             guard WorkerPlan.digest(of: planned.graph) == plan.digest else { throw Self.differentPlan }
             let relayed = try Self.joinSinks(of: &planned, tickets: description.sinkTickets)
-            return .job(Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed))
+            var prepared = Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed)
+            prepared.messageWarnings = warnings
+            return .job(prepared)
         } catch {
             throw WorkerRefusal(reason: text.failure(error, at: offset).text)
         }

@@ -34,6 +34,7 @@ package struct WorkerOutputContext: Sendable {
     package let lastNumber: Int64
     package let manager: WriterSharing.Call
     package let warn: @Sendable (String) -> Void
+    package let warnOfLoss: @Sendable (String) -> Void
 }
 
 /// The part of a worker that keeps the snapshots of its subtasks, and writes them when the manager asks for that.
