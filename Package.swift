@@ -349,7 +349,7 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
-            "ObjectStorage",
+            "ObjectStorage", "WireFormat",
         ]
     ),
     target("Services/SQL/CatalogCore", ["Columns", "RecordCodecs", "TableFormats", "WireFormat"], isCold: true),

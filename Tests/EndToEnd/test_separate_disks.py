@@ -129,7 +129,8 @@ class MainJob(WithHosts):
 
         self.nodes[2].kill()
         self.log(range(4, 6), "app.log")
-        rotated = self.append(3, "app.log", "")
+        # No file becomes idle in this test, so the rotated one has to pass the last window too.
+        rotated = self.append(3, "app.log", '{"second": 7, "ts": 7049, "n": 0}\n')
         rotated.rename(rotated.with_name("app.log.1"))
         self.log(range(6, 8), "app.log")
         counts = {"words": self.start(COUNT, "*.txt", "words"), "query": self.start(SQL_COUNT, "*.txt", "query")}
@@ -195,7 +196,7 @@ class MainJob(WithHosts):
 @harness.long_test
 class OtherJobs(WithHosts):
     def sql(self, text):
-        return self.weir("sql", "--remote", "--format", "csv", text).stdout.split()[1:]
+        return self.weir("sql", "--remote", "--format", "csv", text).stdout.splitlines()[1:]
 
     def test_a_dataflow_and_a_query_read_large_typed_files_of_all_nodes(self):
         for number in (1, 2, 3):
