@@ -498,7 +498,7 @@ let programs: [Target] = [
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", "Counters", "SQLProcess", arguments,
+            "StreamingSQL", "Columns", "Counters", "SQLProcess", arguments,
             yaml,
         ],
         isCold: true

@@ -1,3 +1,4 @@
+internal import Columns
 internal import Environment
 internal import FluentSyntax
 internal import Platform
@@ -78,7 +79,7 @@ struct Completion {
             let isPlain =
                 name.first?.isNumber == false && name.allSatisfy { $0.isLetter || $0.isNumber || signs.contains($0) }
             let needsQuotes = !isPlain || self.word.first == "\"" || Self.keywords.contains(name.uppercased())
-            return needsQuotes ? "\"\(name.replacing("\"", with: "\"\""))\"" : name
+            return needsQuotes ? name.asQuotedName : name
         }
     }
 
@@ -88,7 +89,7 @@ struct Completion {
             $0.hasPrefix(start) && (!start.isEmpty || !$0.hasPrefix("."))
         }
         let end = names.count != 1 ? "" : (try? disk.list(folder + names[0])) == nil ? "'" : "/"
-        return names.map { $0.replacing("'", with: "''") + end }
+        return names.map { $0.escaping("'") + end }
     }
 
     private static func openQuote(in text: String) -> String.Index? {

@@ -43,7 +43,7 @@ package struct IntegerTime {
 
     func sqlWarning(file: String) -> String {
         guard let unit = self.unit else { return self.warning(file, Self.pandasAdvice) }
-        let value = self.isNested ? "x" : "\"\(self.column.replacing("\"", with: "\"\""))\""
+        let value = self.isNested ? "x" : self.column.asQuotedName
         var conversion = unit == .nanoseconds ? "to_microseconds(\(value) / 1000)" : "to_\(unit)(\(value))"
         if case .period = self.kind { conversion = "TIMESTAMP '\(self.origin)' + \(conversion)" }
         return self.warning(file, "convert \(self.isNested ? "each value x" : "them") with \(conversion)")

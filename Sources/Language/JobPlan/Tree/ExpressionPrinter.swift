@@ -119,7 +119,7 @@ extension ExpressionPrinter {
     }
 
     private static func escapingQuotes(_ text: String) -> String {
-        text.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\\\"")
+        String(decoding: Array(text.utf8).replacing("\"".utf8, with: "\\\"".utf8), as: UTF8.self)
     }
 
     static func quoted(_ text: String) -> String {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Columns
 import Foundation
 
 /// `weir config`, which shows the settings that `weir node` would use in this environment.
@@ -65,7 +66,7 @@ struct ConfigCommand: ToolCommand {
     }
 
     private static func line(_ setting: NodeSettings.Setting) -> String {
-        let texts = setting.values.map { "'\($0.replacing("'", with: "''"))'" }
+        let texts = setting.values.map(\.asQuotedText)
         let value = setting.option.isRepeating ? "[\(texts.joined(separator: ", "))]" : texts.last ?? "''"
         return "\(setting.option.name): \(value)"
     }

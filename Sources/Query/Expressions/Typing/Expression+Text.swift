@@ -62,7 +62,7 @@ extension Expression {
     static func text(of value: Scalar, _ type: SQLType) -> String {
         let text = TextConversion.text(of: value, type)
         guard value != .null, !type.isNumeric, type != .boolean else { return text }
-        let quoted = "'\(text.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "''"))'"
+        let quoted = text.asQuotedText
         return type == .text ? quoted : "\(type) \(quoted)"
     }
 }

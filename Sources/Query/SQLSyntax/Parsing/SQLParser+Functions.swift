@@ -80,7 +80,7 @@ extension SQLParser {
             guard let number = Int(token.text), parameters.indices.contains(number - 1) else {
                 throw QueryError("invalid-function", "the function has no parameter $\(token.text)")
             }
-            bytes.replaceSubrange(token.range, with: "\"\(parameters[number - 1].replacing("\"", with: "\"\""))\"".utf8)
+            bytes.replaceSubrange(token.range, with: parameters[number - 1].asQuotedName.utf8)
         }
         let parser = try SQLParser(bytes)
         parser.accept("select")

@@ -129,7 +129,7 @@ enum Signature {
         }
         let text = String(decoding: bytes, as: UTF8.self)
         guard !type.isNumeric, type != .boolean else { return text }
-        let quoted = "'\(text.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "''"))'"
+        let quoted = text.asQuotedText
         return type == .text ? quoted : "\(self.text(type)) \(quoted)"
     }
 

@@ -87,7 +87,7 @@ struct SQLRequest: Decodable {
             } else if let flag = try? container.decode(Bool.self) {
                 (self.text, self.type) = ("\(flag)", .boolean)
             } else if decoder.codingPath.count == 2, let elements = try? container.decode([Parameter].self) {
-                let texts = elements.map { $0.text?.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") }
+                let texts = elements.map { $0.text?.escaping("\\\"", with: "\\") }
                 self.text = "{" + texts.map { $0.map { "\"\($0)\"" } ?? "NULL" }.joined(separator: ",") + "}"
             } else if let text = try? container.decode(Decimal.self).description,
                 text.count(where: \.isNumber) <= SQLType.precisionLimit

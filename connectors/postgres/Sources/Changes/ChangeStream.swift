@@ -101,7 +101,7 @@ struct ChangeStream {
         let timeout = self.capture.slot.isTemporary ? Self.silenceLimits.upperBound : self.receiver.silenceLimit
         try self.connection.execute("SET wal_sender_timeout = \(timeout)")
         // Replication commands have no escape strings, and treat backslashes literally.
-        let publication = Quoted.escaping("'", in: Quoted.name(self.capture.publication))
+        let publication = Quoted.name(self.capture.publication).escaping("'")
         try self.connection.execute(
             "START_REPLICATION SLOT \(Quoted.name(self.capture.slot.name)) LOGICAL \(LogPosition.text(self.assembler.received)) "
                 + "(proto_version '1', publication_names '\(publication)')"

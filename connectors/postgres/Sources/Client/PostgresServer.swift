@@ -1,3 +1,4 @@
+internal import Columns
 internal import ConnectorKit
 internal import PathCalls
 
@@ -126,7 +127,7 @@ struct PostgresServer: Hashable, Sendable {
         }
         return targets.map { target in
             common.merging(target) { $1 }.sorted(by: <)
-                .map { "\($0)='\(Quoted.escaping("'\\", in: $1, with: UInt8(ascii: "\\")))'" }.joined(separator: " ")
+                .map { "\($0)='\($1.escaping("'\\", with: "\\"))'" }.joined(separator: " ")
         }
     }
 

@@ -188,10 +188,9 @@ extension QuerySession {
             return self.settings.dateOrder = try DateOrder(style: value, current: self.settings.dateOrder)
         }
         if key == "timezone", value == self.settings.zone ?? "UTC" { return }
-        func quoted(_ text: String) -> String { "'" + text.replacing("'", with: "''") + "'" }
         let isWord = key.utf8.allSatisfy { $0 == UInt8(ascii: "_") || $0 &- UInt8(ascii: "a") < 26 }
         let text =
-            "SET \(isWord ? key : quoted(key)) = \(key == "search_path" && !value.isEmpty ? value : quoted(value))"
+            "SET \(isWord ? key : key.asQuotedText) = \(key == "search_path" && !value.isEmpty ? value : value.asQuotedText)"
         do { _ = try self.open(self.prepare(Array(text.utf8))) } catch {
             throw QueryError(error.code, error.message, help: error.help)
         }

@@ -19,7 +19,8 @@ struct MentionedNames {
             let isWord = token.kind == .word
             let word = isWord ? String(decoding: bytes[token.range], as: UTF8.self).lowercased() : ""
             let parts = word.split(separator: ".").map {
-                $0.contains("\"") ? String($0).replacing("\"\"", with: "\"") : String($0)
+                $0.utf8.contains(0x22)
+                    ? String(decoding: Array($0.utf8).replacing([0x22, 0x22], with: [0x22]), as: UTF8.self) : String($0)
             }
             self.words.formUnion(parts)
             if token.kind == .open { self.calls.insert(previous) }

@@ -295,6 +295,6 @@ struct Verification {
         guard cell != .null else { return "NULL" }
         let whole = TextConversion.text(of: NetRows.value(cell, type), type).unicodeScalars
         let text = String(whole.prefix(self.shownCellLimit)) + (whole.count > self.shownCellLimit ? "…" : "")
-        return type.isNumeric || type == .boolean ? text : "'\(text.replacing("'", with: "''"))'"
+        return type.isNumeric || type == .boolean ? text : text.asQuotedText
     }
 }

@@ -18,7 +18,7 @@ extension QuerySession {
     /// Returns the columns of the tables and files in an unfinished statement, or of the catalog if it mentions none.
     package func columnNames(for statement: String) -> [String] {
         let bytes = Array(statement.utf8)
-        let quoted = { (name: String) in name.contains(".") ? name : "\"\(name.replacing("\"", with: "\"\""))\"" }
+        let quoted = { (name: String) in name.contains(".") ? name : name.asQuotedName }
         var (scanner, previous, sources) = (LenientScanner(bytes: bytes), "", [String]())
         while let token = scanner.next() {
             let text = String(decoding: bytes[token.range], as: UTF8.self)

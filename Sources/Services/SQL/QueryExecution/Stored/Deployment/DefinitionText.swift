@@ -120,7 +120,7 @@ extension Statement {
                     at: offset + token.range.lowerBound - 1..<offset + token.range.upperBound
                 )
             }
-            bytes += written[end..<token.range.lowerBound - 1] + "'\(value.replacing("'", with: "''"))'".utf8
+            bytes += written[end..<token.range.lowerBound - 1] + value.asQuotedText.utf8
             end = token.range.upperBound
         }
         guard end > 0 else { return nil }

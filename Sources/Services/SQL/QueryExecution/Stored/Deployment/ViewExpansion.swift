@@ -60,7 +60,3 @@ extension CatalogState {
         return try context.storedTable(Name(table.key.name, at: 0..<0), isWritten: false)?.external
     }
 }
-
-extension String {
-    var asQuotedName: String { "\"\(self.replacing("\"", with: "\"\""))\"" }
-}
