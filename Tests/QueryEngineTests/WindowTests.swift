@@ -192,7 +192,7 @@ struct WindowTests {
     }
 
     @Test func `an invalid call is an error`() throws {
-        var distinct = try Model.call("count", SortSample.text)
+        var distinct = try Model.call("sum", SortSample.id)
         distinct.isDistinct = true
         let cases = [
             (distinct, "unsupported"), (try Model.call("rank", filter: SortSample.flag), "unsupported"),

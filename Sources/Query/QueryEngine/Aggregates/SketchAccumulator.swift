@@ -96,9 +96,12 @@ final class SketchAccumulator: Accumulator {
     }
 
     private static func record(_ hash: UInt64, in registers: Cells<UInt8>) {
-        let index = Int(hash >> (64 - self.indexBits))
-        let rank = min((hash << self.indexBits).leadingZeroBitCount, 64 - self.indexBits) + 1
+        let (index, rank) = self.place(of: hash)
         registers[index] = max(registers[index], UInt8(rank))
+    }
+
+    @inline(__always) private static func place(of hash: UInt64) -> (register: Int, rank: Int) {
+        (Int(hash >> (64 - self.indexBits)), min((hash << self.indexBits).leadingZeroBitCount, 64 - self.indexBits) + 1)
     }
 
     /// Estimates the number of distinct values with Ertl's estimator, which needs no bias correction table.
@@ -113,6 +116,11 @@ final class SketchAccumulator: Accumulator {
                 harmonicSum += 1 / Double(UInt64(1) &<< sketch[index])
             }
         }
+        return self.estimate(harmonicSum: harmonicSum, emptyShare: emptyShare)
+    }
+
+    private static func estimate(harmonicSum: Double, emptyShare: Double) -> Int64 {
+        let size = Double(self.registerCount)
         guard emptyShare < 1 else { return 0 }
         var (correction, power, weight) = (emptyShare, emptyShare * emptyShare, 1.0)
         while power > 0 {
@@ -121,5 +129,40 @@ final class SketchAccumulator: Accumulator {
         }
         let twiceLogarithmOfTwo = 1.386_294_361_119_890_6
         return Int64(exactly: (size * size / twiceLogarithmOfTwo / (harmonicSum + size * correction)).rounded()) ?? .max
+    }
+}
+
+extension SketchAccumulator {
+    /// A sketch from which hashes can also be removed, and which gives the same estimates.
+    struct Removable {
+        /// The number of hashes for each register and rank, and a bit for each rank that occurs in a register.
+        private var counts: [Int: Int] = [:]
+        private var ranks = [UInt64](repeating: 0, count: SketchAccumulator.registerCount)
+        private var hashCount = 0
+        private var usedCount = 0
+
+        /// The harmonic sum in units of 2⁻⁵³, so that removals leave no rounding errors.
+        private var sum: UInt128 = 0
+
+        /// Adds a hash that is absent if `amount` is 1, and removes one that is present if it is -1.
+        mutating func add(_ amount: Int, of hash: UInt64) {
+            let (register, rank) = SketchAccumulator.place(of: hash)
+            let (count, old, bit) = (
+                self.counts[register << 6 | rank, default: 0] + amount, self.ranks[register], UInt64(1) << (53 - rank)
+            )
+            let new = count == 0 ? old & ~bit : old | bit
+            (self.counts[register << 6 | rank], self.ranks[register]) = (count, new)
+            self.hashCount += amount
+            if old == 0 || new == 0 { self.usedCount += amount }
+            // The lowest bit belongs to the highest rank, and is that register's term of the sum.
+            self.sum += UInt128(new & (0 &- new))
+            self.sum -= UInt128(old & (0 &- old))
+        }
+
+        var estimate: Int64 {
+            guard self.hashCount > SketchAccumulator.hashLimit else { return Int64(self.hashCount) }
+            let emptyShare = 1 - Double(self.usedCount) / Double(SketchAccumulator.registerCount)
+            return SketchAccumulator.estimate(harmonicSum: Double(self.sum) * 0x1p-53, emptyShare: emptyShare)
+        }
     }
 }

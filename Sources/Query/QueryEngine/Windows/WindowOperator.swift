@@ -126,7 +126,7 @@ extension WindowCall {
     package mutating func normalise(order: [SortKey]) throws(QueryError) {
         let (name, range) = (self.call.function, self.call.arguments.first?.range)
         if ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(name) { self.call.isDistinct = false }
-        guard !self.call.isDistinct else {
+        guard !self.call.isDistinct || name == "count" else {
             throw QueryError(
                 "unsupported",
                 "DISTINCT is not supported when \(name) is used as a window function",
@@ -179,7 +179,10 @@ private final class WindowInput {
     private let bounds: HeldRowsWriter
 
     init(_ window: WindowCall, _ order: [SortKey], _ context: OperatorContext) throws(QueryError) {
-        let layout = AggregateLayout([window.call])
+        var stored = window.call
+        // A distinct count needs the values themselves, which are the states of `min`.
+        if stored.isDistinct { (stored.function, stored.isDistinct) = ("min", false) }
+        let layout = AggregateLayout([stored])
         let bounds = Array(window.expressions.dropFirst(window.call.expressions.count))
         let value = window.isAggregate || window.isRanking ? [] : [window.call.arguments[0]]
         self.window = window
@@ -239,6 +242,9 @@ private final class WindowInput {
             }
             return function
         }
+        if self.window.call.isDistinct {
+            return try SlidingDistinctCount(values, of: self.window.call.arguments[0].type, frames, boundaries)
+        }
         let layout = AggregateLayout([self.window.call])
         let isWholePartition = self.window.start == .unbounded && self.window.end == .unbounded
         if let scanner = StateScanner(layout) {
@@ -246,12 +252,14 @@ private final class WindowInput {
                 ? RunningAggregate(scanner, values, frames, boundaries, after: state)
                 : SlidingAggregate(scanner, values, frames, boundaries)
         }
-        if let quantile = try Quantile(self.window.call), !isWholePartition {
-            let order = KeyOrder(isDescending: layout.states[0].kind == .sortedValues(isDescending: true))
-            let limit = boundaries.fittingRowCount(of: values, extraBytes: SlidingQuantile.bytesPerRow)
-            return try frameSizeBound(limit: limit) > limit
-                ? ExternalQuantile(quantile, order, values, frames, boundaries)
-                : SlidingQuantile(quantile, order, values, frames, boundaries)
+        if !isWholePartition, let sweep = try FrameSweep(self.window.call) {
+            let limit = boundaries.fittingRowCount(of: values, extraBytes: SweptAggregate.bytesPerRow)
+            if try frameSizeBound(limit: limit) <= limit {
+                return SweptAggregate(sweep, values, frames, boundaries.context)
+            }
+            if case .quantile(let quantile) = sweep.method {
+                return try ExternalQuantile(quantile, sweep.order, values, frames, boundaries)
+            }
         }
         let function = RecomputedAggregate(layout, values, frames, isWholePartition: isWholePartition, boundaries)
         if case .pieces = layout.states[0].kind, !isWholePartition {

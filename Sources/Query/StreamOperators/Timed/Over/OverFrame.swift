@@ -61,6 +61,7 @@ final class OverFrame {
     private let context: OperatorContext
     private let layout: AggregateLayout
     private let scanner: StateScanner?
+    private let sweeps: [FrameSweep]
     private let evaluator: StateEvaluator
     private let boundEvaluator: Evaluator
     private let codec: RowCodec
@@ -100,6 +101,7 @@ final class OverFrame {
         (self.frame, self.tag, self.time, self.store, self.context) = (frame, tag, time, store, context)
         self.layout = AggregateLayout(frame.calls)
         self.scanner = StateScanner(self.layout)
+        self.sweeps = try frame.calls.map(FrameSweep.init).compactMap(\.self)
         self.evaluator = try StateEvaluator(self.layout)
         self.boundEvaluator = try Evaluator(
             [frame.start, frame.end].compactMap { if case .value(let value) = $0 { value } else { nil } }
@@ -311,8 +313,14 @@ final class OverFrame {
         extendLifetime((states, encoded, value))
     }
 
-    /// Computes aggregates that do not support running states, by merging all rows of each frame from scratch.
+    /// Computes aggregates that do not support running states, in one sweep if possible, and otherwise from scratch.
     private func recomputed(_ states: ColumnBatch) throws(QueryError) -> [Column] {
+        if self.sweeps.count == self.frame.calls.count {
+            let frames = zip(self.firsts, self.lasts).map { $0..<$1 }
+            return zip(self.sweeps, self.layout.inputs).map {
+                $0.results(of: frames, over: states.columns[self.layout.columns[$1[0]].lowerBound])
+            }
+        }
         let merged = GroupStates(self.layout, context: self.context)
         var (rows, groups) = ([Int](), [Int]())
         for (group, (first, last)) in zip(self.firsts, self.lasts).enumerated() {
