@@ -159,6 +159,7 @@ package enum StreamPlanner {
                 case "missing-watermark" where !rules.updatesWindows:
                     (rules.updatesWindows, missingWatermark) = (true, error)
                 case "unproved-key" where !rules.usesLookupKeys: rules.usesLookupKeys = true
+                case "unproved-key" where !rules.keepsDependencies: rules.keepsDependencies = true
                 case "updating-result": throw missingWatermark ?? error
                 case _ where options.recomputesWindows && !rules.recomputesWindows: rules.recomputesWindows = true
                 default: throw error

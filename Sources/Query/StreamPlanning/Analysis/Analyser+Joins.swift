@@ -129,7 +129,9 @@ extension Analyser {
                 at: place.range
             )
         case .semi, .anti, .mark, .single: facts.keys = left.facts.keys
-        case .left: facts.keys = isRightUnique ? left.facts.keys : pairs
+        case .left:
+            facts.keys = isRightUnique ? left.facts.keys : pairs
+            if isRightUnique, self.rules.keepsDependencies { Self.addMatch(of: method, right, condition, to: &facts) }
         case .inner:
             facts.keys = (isRightUnique ? left.facts.keys : []) + (isLeftUnique ? right.facts.keys : []) + pairs
             facts.assume(condition.conjuncts)
@@ -158,6 +160,14 @@ extension Analyser {
             facts.addDependencies(of: side.facts)
             for key in side.facts.keys { facts.addDependency(from: key, to: side.plan.columnIDs) }
         }
+    }
+
+    /// Records which columns determine the right side of a left join that finds at most one row.
+    private static func addMatch(of method: JoinMethod, _ right: Node, _ condition: Expression, to facts: inout Facts) {
+        let (columns, key) = (right.plan.columnIDs, Set(method.keys.compactMap(\.right.injectedColumn)))
+        facts.addDependency(from: condition.columnIDs.subtracting(columns), to: columns)
+        // A key that can be NULL in a match does not distinguish that match from a missing row.
+        if !key.isEmpty, !method.keys.contains(where: \.matchesNull) { facts.addDependency(from: key, to: columns) }
     }
 
     private static func primaryKey(_ node: Node) -> Set<Int> {

@@ -135,6 +135,9 @@ extension Analyser {
         let subject = keys.isEmpty ? "an aggregate over all rows" : "GROUP BY \(self.text(keys))"
         var facts = Facts.derived(from: [input.facts], by: subject)
         facts.addDependencies(of: input.facts)
+        for key in input.facts.keys where self.rules.keepsDependencies {
+            facts.addDependency(from: key, to: input.plan.columnIDs)
+        }
         for (column, key) in zip(plan.columns, keys) { facts.define(column, as: key, over: input.facts) }
         facts.keys = [Set(plan.columns.prefix(keys.count).map(\.id))]
         if let (key, time) = window {

@@ -71,6 +71,9 @@ final class Analyser {
         /// Whether the primary keys of bounded tables are taken to be unique.
         var usesLookupKeys = false
 
+        /// Whether the columns that a key or a left join determines are still known to depend on it after grouping.
+        var keepsDependencies = false
+
         /// Whether the partitions of a window function are recomputed if event time does not order it.
         var recomputesWindows = false
 
