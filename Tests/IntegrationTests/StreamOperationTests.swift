@@ -196,8 +196,6 @@ import Testing
     }
 
     @Test func `a table holds the contents of a topic at the start of the stream`() throws {
-        // There is one record per user, because records without a key go to any partition and partitions are not
-        // ordered.
         let users = (0..<40).map { #"{"id":"u\#($0)","team":"t\#($0)"}"# + "\n" }
         try self.folder.write(users.joined(), to: "users.jsonl")
         let program = """

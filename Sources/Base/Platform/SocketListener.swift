@@ -79,6 +79,23 @@ package final class SocketListener: Sendable {
 }
 
 extension StreamSocket {
+    /// Connects to a TCP port of this machine.
+    package static func connect(loopbackPort port: UInt16) throws(EnvironmentError) -> StreamSocket {
+        let (peer, descriptor) = (
+            "127.0.0.1:\(port)", socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        )
+        guard descriptor >= 0 else { throw .last("connect to \(peer)") }
+        let connection = StreamSocket(adopting: descriptor, peer: peer)
+        var address = sockaddr_in()
+        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), port.bigEndian)
+        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
+        var generic = unsafe unsafeBitCast(address, to: sockaddr.self)
+        guard unsafe Glibc.connect(descriptor, &generic, socklen_t(MemoryLayout<sockaddr>.size)) == 0 else {
+            throw .last("connect to \(peer)")
+        }
+        return connection
+    }
+
     /// Whether the peer has ended the connection, even if some of its data is still unread.
     package var hasPeerClosed: Bool {
         // Glibc does not export POLLRDHUP.

@@ -14,10 +14,6 @@ struct TopicFill: Hashable, Sendable {
     private static let lineBytesLimit = 1 << 20
     private static let chunkBytes = 256 << 10
 
-    /// The delay between attempts to write a chunk to the in-process broker.
-    private static let retryMilliseconds: Int64 = 100
-    private static let attemptLimit = 100
-
     /// Parses `topic=file`.
     static func parse(_ text: String) throws -> TopicFill {
         let parts = text.split(separator: "=", maxSplits: 1)
@@ -25,11 +21,8 @@ struct TopicFill: Hashable, Sendable {
         return TopicFill(topic: String(parts[0]), path: String(parts[1]))
     }
 
-    /// Writes each line of the file to the topic and returns the number of records.
+    /// Adds each line of the file to the topic and returns the number of records.
     func perform(_ run: DevelopmentRun) throws(ConnectorError) -> Int64 {
-        let wakeup = Wakeup()
-        let writer = try run.makeWriter(topic: self.topic) { wakeup.signal() }
-        defer { writer.close() }
         var cutter = LineCutter(lineBytesLimit: Self.lineBytesLimit)
         var count: Int64 = 0
         var bytes: Int64 = 0
@@ -58,41 +51,17 @@ struct TopicFill: Hashable, Sendable {
                     )
                 }
                 count += Int64(block.count)
-                try Self.write(block, to: writer, wakeup)
+                guard run.add(block, to: self.topic) else {
+                    throw self.failure("the development broker cannot hold so many records; use only part of the file")
+                }
+                block.removeAll()
             }
         } catch let error as ConnectorError {
             throw error
         } catch {
             throw ConnectorError(.user, retry: .never, "cannot fill topic \(self.topic) from '\(self.path)': \(error)")
         }
-        try Self.wait(wakeup, "fill topic \(self.topic)") { () throws(ConnectorError) in try writer.flush() }
         return count
-    }
-
-    private static func write(
-        _ block: OutputBlock,
-        to writer: any StreamWriter,
-        _ wakeup: Wakeup
-    ) throws(ConnectorError) {
-        var taken = 0
-        try self.wait(wakeup, "write to the development broker") { () throws(ConnectorError) in
-            taken += try writer.write(block, from: taken)
-            return taken == block.count
-        }
-        block.removeAll()
-    }
-
-    /// Retries until `isDone` returns true, and fails after a fixed number of attempts.
-    private static func wait(
-        _ wakeup: Wakeup,
-        _ attempt: String,
-        _ isDone: () throws(ConnectorError) -> Bool
-    ) throws(ConnectorError) {
-        for _ in 0..<self.attemptLimit {
-            if try isDone() { return }
-            wakeup.wait(milliseconds: self.retryMilliseconds)
-        }
-        throw ConnectorError(.internal, retry: .never, "cannot \(attempt): timed out")
     }
 
     private func failure(_ reason: String) -> ConnectorError {

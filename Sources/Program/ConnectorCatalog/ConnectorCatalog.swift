@@ -51,7 +51,7 @@ package struct ConnectorCatalog: ListingResolver {
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             IcebergConnector(context, stores: stores),
-            KafkaConnector(defaults: defaults, formats: formats),
+            KafkaConnector(defaults: defaults, formats: formats, isReadOnly: context.writeRefusal != nil),
             FormatProvider(formats),
             PostgresConnector(context),
             PostgresChangesConnector(context),
@@ -59,9 +59,14 @@ package struct ConnectorCatalog: ListingResolver {
             StoreProvider(stores),
         ]
         self.init(own + Self.added.withLock { $0 })
+        (self.writeRefusal, self.hasDevelopmentBroker) = (
+            context.writeRefusal, defaults[DevelopmentBroker.setting] != nil
+        )
     }
 
     package let factories: [any ConnectorFactory]
+    private var writeRefusal: String?
+    private var hasDevelopmentBroker = false
 
     /// Creates a catalogue of the given connectors, for tests.
     package init(_ factories: [any ConnectorFactory]) {
@@ -104,7 +109,7 @@ package struct ConnectorCatalog: ListingResolver {
     ///
     /// - Throws: An error if no connector has that name, the connector is only a source, or a setting is invalid.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
-        for factory in try self.factories(of: call, as: "sink") {
+        for factory in try self.sinkFactories(of: call) {
             if let sink = try MessageRecords(call, self).batchSink(of: factory) { return sink }
             if let sink = try TypedRecords.sink(call, of: factory) { return sink }
         }
@@ -115,7 +120,7 @@ package struct ConnectorCatalog: ListingResolver {
     ///
     /// - Throws: The errors of ``makeSink(_:)``, or an error if the sink does not support streams.
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
-        for factory in try self.factories(of: call, as: "sink") {
+        for factory in try self.sinkFactories(of: call) {
             if let sink = try TypedRecords.streamSink(call, of: factory) {
                 let log: @Sendable (String) -> Void = { ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8)) }
                 let warn = ConnectorCaller.current?.warn ?? log
@@ -124,6 +129,21 @@ package struct ConnectorCatalog: ListingResolver {
             }
         }
         throw call.error("this sink does not support streams")
+    }
+
+    /// Returns the connectors of a sink, unless a trial run would change another system through it.
+    ///
+    /// Buckets and typed tables are refused where they connect, because some of them are local files.
+    private func sinkFactories(of call: ConnectorSettings) throws(ConnectorError) -> [any ConnectorFactory] {
+        let factories = try self.factories(of: call, as: "sink")
+        guard let refusal = self.writeRefusal,
+            let traits = factories.flatMap(\.declarations).first(where: { $0.name == call.name })?.traits
+        else { return factories }
+        switch traits.resource {
+        case .files, .console, .nothing: return factories
+        case .messages where self.hasDevelopmentBroker, .other where traits.hasTypedRows: return factories
+        default: throw call.error(refusal)
+        }
     }
 
     private func factories(

@@ -6,7 +6,7 @@ extension ConnectorContext {
     /// Creates a context that applies the allow-list of hosts in a node, in its workers and to submitted programs.
     init(defaults: [String: String], isForSubmittedProgram: Bool) {
         self.init(defaults: defaults)
-        self.writeRefusal = OutboundClient.writeRefusal
+        self.writeRefusal = TrialRun.writeRefusal
         guard let policy = OutboundClient.processPolicy ?? (isForSubmittedProgram ? .closed : nil) else { return }
         self.isRestricted = true
         self.allowedAddresses = { host, port throws(ConnectorError) in

@@ -21,7 +21,6 @@ package struct HTTPConnector: ConnectorFactory {
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
         guard try self.accepts(call, as: .streamSink) else { return nil }
-        if let refusal = OutboundClient.writeRefusal { throw call.error(refusal) }
         let configuration = try SinkConfiguration(call)
         return HTTPSink(configuration, client: self.isForSubmittedProgram ? .restricted : .shared) { text in
             // A node copies its workers' standard error to its own log.

@@ -17,7 +17,7 @@ public struct KafkaConnector: ConnectorFactory {
     public init(defaults: [String: String]) { self.init(defaults: defaults, formats: []) }
 
     /// Creates the connector with the formats that the catalogue adds.
-    package init(defaults: [String: String], formats: [any MessageFormat]) {
+    package init(defaults: [String: String], formats: [any MessageFormat], isReadOnly: Bool = false) {
         let added = Set(formats.flatMap(\.names)).subtracting(OptionDeclaration.formats).sorted()
         let names = OptionDeclaration.formats + ["raw"] + added
         let keyFormat = OptionDeclaration("key-format", .word(["raw", "json"] + added))
@@ -25,7 +25,7 @@ public struct KafkaConnector: ConnectorFactory {
         let values = formats.isEmpty ? [] : OptionDeclaration.typedValues + OptionDeclaration.binaryValues
         let read = OptionDeclaration.readFormat(names, ofMessages: true) + options + values
         let written = options + [OptionDeclaration("format", .format(names))]
-        self.defaults = KafkaDefaults(defaults)
+        self.defaults = KafkaDefaults(defaults, isReadOnly: isReadOnly)
         var declarations: [ConnectorDeclaration] = []
         for name in ["kafka-stream", "kafka-topic"] {
             declarations += [ConnectorRole.streamSource, .batchSource].map { Self.source(name, as: $0, options: read) }

@@ -3,6 +3,7 @@ import ArgumentParser
 import ConnectorCatalog
 import FluentSyntax
 private import Glibc
+import HTTPCalls
 import JobsCore
 import QueryExecution
 import SQLShell
@@ -88,6 +89,9 @@ struct SQLCommand: ToolCommand {
     )
     var fixture: [ParameterDefinition] = []
 
+    @Flag(help: "With --fixture, allow changes to topics, databases, buckets and web services.")
+    var allowExternalWrites = false
+
     @Option(
         help: ArgumentHelp("Stop a stream when no input has arrived for this long.", valueName: "time"),
         transform: TimeValue.positive
@@ -98,6 +102,9 @@ struct SQLCommand: ToolCommand {
         try ParameterDefinition.checkUnique(self.parameters)
         guard self.fixture.isEmpty || self.query.mode == .batch && self.address.server == nil && !self.remote else {
             throw ValidationError("--fixture needs --mode batch, and cannot be used with a server")
+        }
+        guard !self.fixture.isEmpty || !self.allowExternalWrites else {
+            throw ValidationError("--allow-external-writes requires --fixture")
         }
         guard self.statements == nil || self.command == nil else {
             throw ValidationError("pass the statements either as an argument or with -c")
@@ -127,6 +134,7 @@ struct SQLCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
+        if !self.fixture.isEmpty, !self.allowExternalWrites { TrialRun.begin(with: "--fixture") }
         var options = QueryOptions(mode: self.query.mode)
         options.settings.untilIdle = self.untilIdle
         options.fixtures = Dictionary(ParameterDefinition.values(self.fixture).map { ($0.lowercased(), $1) }) { $1 }

@@ -58,13 +58,14 @@ struct DevelopmentOptions: ParsableArguments {
             let message = "cannot use both --dev-broker and -D kafka.brokers; remove one of them"
             throw ConnectorError(.user, retry: .never, message)
         }
-        if !self.allowExternalWrites { OutboundClient.refuseWrites() }
+        if !self.allowExternalWrites { TrialRun.begin(with: "--dev-broker") }
         let run = try DevelopmentRun(topics: self.fill.map(\.topic))
         console.note("started an in-memory development broker (at-least-once delivery): \(run.brokers)")
         for fill in self.fill {
             let count = try fill.perform(run)
             console.note("  \(fill.topic): \(Quantity.exact(count)) records from '\(fill.path)'")
         }
+        try run.load()
         options.parameters.merge(run.defaults) { given, _ in given }
         return run
     }

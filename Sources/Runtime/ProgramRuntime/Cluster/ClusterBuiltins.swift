@@ -156,7 +156,7 @@ struct ClusterBuiltins {
             arguments.count > 1 ? arguments[1] : .nil,
             at: range
         )
-        if let refusal = OutboundClient.writeRefusal {
+        if let refusal = TrialRun.writeRefusal {
             throw EvaluationError(.host(message: "cannot join a cluster: \(refusal)"), at: range)
         }
         guard let joining = self.context.options.joining else {

@@ -39,17 +39,3 @@ extension OutboundClient {
         precondition(code == 0 && self.allowList != nil, "the allow-list must be set before any client is used")
     }
 }
-
-extension OutboundClient {
-    private static let testRunVariable = "WEIR_TEST_RUN"
-
-    /// The reason why this process must not change external systems, or nil if it may.
-    package static var writeRefusal: String? {
-        guard unsafe getenv(self.testRunVariable) != nil else { return nil }
-        return "a run with --dev-broker does not change external systems; pass --allow-external-writes if this one is "
-            + "meant for tests"
-    }
-
-    /// Limits this process and its workers to requests that only read.
-    package static func refuseWrites() { _ = unsafe setenv(self.testRunVariable, "1", 1) }
-}

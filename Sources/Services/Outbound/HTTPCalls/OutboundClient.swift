@@ -48,7 +48,7 @@ package final class OutboundClient: Sendable {
         streamingTo receiver: (any BodyReceiver)? = nil,
         completion: @escaping Completion
     ) -> OutboundCall {
-        if request.method != "GET", request.method != "HEAD", let refusal = Self.writeRefusal {
+        if request.method != "GET", request.method != "HEAD", let refusal = TrialRun.writeRefusal {
             self.execute { completion(.failure(OutboundError(.invalidRequest(refusal), origin: request.url.origin))) }
             return OutboundCall {}
         }

@@ -28,7 +28,11 @@ public final class DevelopmentBroker: @unchecked Sendable {
     /// Starts a broker with the given topics on a free loopback port.
     ///
     /// Throws if librdkafka cannot start it.
-    public init(topics: [String]) throws(ConnectorError) {
+    public convenience init(topics: [String]) throws(ConnectorError) {
+        try self.init(topics: topics, partitionCount: Self.partitionCount)
+    }
+
+    package init(topics: [String], partitionCount: Int) throws(ConnectorError) {
         let settings = unsafe rd_kafka_conf_new()
         unsafe rd_kafka_conf_set_log_cb(settings) { _, _, _, _ in }
         guard let client = unsafe rd_kafka_new(RD_KAFKA_PRODUCER, settings, nil, 0) else {
@@ -41,7 +45,7 @@ public final class DevelopmentBroker: @unchecked Sendable {
         unsafe self.client = client
         unsafe self.cluster = cluster
         for topic in topics {
-            let code = unsafe rd_kafka_mock_topic_create(cluster, topic, Int32(Self.partitionCount), 1)
+            let code = unsafe rd_kafka_mock_topic_create(cluster, topic, Int32(partitionCount), 1)
             guard code == RD_KAFKA_RESP_ERR_NO_ERROR || code == RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS else {
                 throw Self.failure("topic \(topic) could not be created (error \(code.rawValue))")
             }

@@ -31,6 +31,7 @@ struct KafkaConfiguration: Sendable {
 
     /// The consumer group to which offsets are committed, or nil if there is none.
     let group: String?
+    private(set) var isReadOnly = false
 
     /// The librdkafka properties from the program or the defaults.
     private let properties: [String: String]
@@ -50,6 +51,7 @@ struct KafkaConfiguration: Sendable {
     init(_ call: ConnectorSettings, defaults: KafkaDefaults) throws(ConnectorError) {
         self.brokers = try Self.brokers(call, defaults)
         self.group = call.text("group") ?? defaults.group
+        self.isReadOnly = defaults.isReadOnly
         var properties: [String: String] = [:]
         for (name, value) in defaults.properties.sorted(by: { $0.key < $1.key }) {
             let called = "the default \(KafkaDefaults.prefix)\(name)"

@@ -11,7 +11,10 @@ struct KafkaDefaults: Sendable {
     /// The librdkafka properties, without the prefix.
     let properties: [String: String]
 
-    init(_ defaults: [String: String]) {
+    /// Whether the offsets of consumer groups must stay as they are, because the run is a test against real brokers.
+    let isReadOnly: Bool
+
+    init(_ defaults: [String: String], isReadOnly: Bool = false) {
         var named: [String: String] = [:]
         for (name, value) in defaults where name.hasPrefix(Self.prefix) {
             named[String(name.dropFirst(Self.prefix.count))] = value
@@ -22,6 +25,7 @@ struct KafkaDefaults: Sendable {
         self.group = named.removeValue(forKey: "group.id")
         self.properties = named
         self.developmentBroker = defaults[DevelopmentBroker.setting]
+        self.isReadOnly = isReadOnly && self.developmentBroker == nil
     }
 }
 

@@ -23,6 +23,7 @@ final class GroupOwnership: Sendable {
 
     /// Returns whether offsets may be published, which is not the case before the check.
     func allowsPublishing(_ configuration: KafkaConfiguration) -> Bool {
+        guard !configuration.isReadOnly else { return false }
         let deadline = self.state.withLock { state in
             state.deadline = state.deadline ?? .now() + Self.timeout
             return state.isOwn == nil ? state.deadline : nil

@@ -61,7 +61,7 @@ package struct PostgresChangesConnector: TableConnector {
         isWritten: Bool
     ) throws(QueryError) -> RowSchema {
         let source: ChangeSource?
-        do { source = try self.source(call, schema: nil) } catch { throw QueryError(error) }
+        do { source = try self.source(call, schema: nil, needsSlot: false) } catch { throw QueryError(error) }
         guard let source, !isWritten else {
             throw QueryError(
                 "unsupported",
@@ -92,9 +92,15 @@ package struct PostgresChangesConnector: TableConnector {
         return try tables.open(ConnectorSettings(name: name, arguments: call.arguments, options: options), as: schema)
     }
 
-    private func source(_ call: ConnectorSettings, schema: RowSchema?) throws(ConnectorError) -> ChangeSource? {
+    private func source(
+        _ call: ConnectorSettings,
+        schema: RowSchema?,
+        needsSlot: Bool = true
+    ) throws(ConnectorError) -> ChangeSource? {
         guard try self.accepts(call, as: .streamSource) else { return nil }
-        if let refusal = self.context.writeRefusal { throw call.error("it needs a replication slot, but \(refusal)") }
+        if needsSlot, let refusal = self.context.writeRefusal {
+            throw call.error("it needs a replication slot, but \(refusal)")
+        }
         guard call.texts.count == 1 else { throw call.error("it reads one table; combine several with union") }
         do {
             return ChangeSource(

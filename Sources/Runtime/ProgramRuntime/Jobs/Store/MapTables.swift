@@ -4,6 +4,7 @@ internal import DataCore
 package import DataService
 internal import Engine
 internal import FluentSyntax
+internal import HTTPCalls
 internal import JobPlan
 
 /// A connector resolver that lets SQL read and write strongly consistent maps as tables.
@@ -65,7 +66,9 @@ private struct MapConnector: ConnectorFactory {
     }
 
     func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
-        try self.accepts(call, as: .streamSink) ? StoreStreamSink(target: SinkTarget(.map, call, in: self.store)) : nil
+        guard try self.accepts(call, as: .streamSink) else { return nil }
+        if let refusal = TrialRun.writeRefusal { throw call.error(refusal) }
+        return StoreStreamSink(target: SinkTarget(.map, call, in: self.store))
     }
 }
 
