@@ -153,6 +153,17 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(bytes == 4_000)
     }
 
+    @Test func `the limit of a parent group that is not visible applies`() {
+        let files = [
+            "/sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+            "/sys/fs/cgroup/memory/memory.stat": "cache 0\nhierarchical_memory_limit 4096\n",
+        ]
+
+        let limit = AvailableMemory.controlGroupLimit(membership: "4:memory:/task/job\n") { files[$0] }
+
+        #expect(limit == 4_096)
+    }
+
     @Test func `without control groups there is no limit`() {
         #expect(AvailableMemory.controlGroupBytes(membership: "") { _ in nil } == nil)
     }

@@ -81,7 +81,14 @@ private struct ControlGroupFiles {
 
     func limit(of directory: String, _ read: (String) -> String?) -> Int64? {
         // "max" isn't a number, and means that there is no limit.
-        self.limits.compactMap { read("\(directory)/\($0)").flatMap(Self.number) }.min()
+        let own = self.limits.compactMap { read("\(directory)/\($0)").flatMap(Self.number) }
+        // A container cannot see the groups above its own, but version 1 reports the lowest of their limits.
+        return (own + Self.statistics(["hierarchical_memory_limit"], in: directory, read)).min()
+    }
+
+    private static func statistics(_ names: [String], in directory: String, _ read: (String) -> String?) -> [Int64] {
+        let lines = (read("\(directory)/memory.stat") ?? "").split(separator: "\n").map { $0.split(separator: " ") }
+        return lines.filter { $0.count == 2 && names.contains(String($0[0])) }.compactMap { Int64($0[1]) }
     }
 
     func left(in directory: String, _ read: (String) -> String?) -> Int64? {
@@ -89,9 +96,7 @@ private struct ControlGroupFiles {
             let usage = read("\(directory)/\(self.usage)").flatMap(Self.number)
         else { return nil }
         // The usage includes cached files, although the kernel drops them when memory is needed.
-        let statistics = read("\(directory)/memory.stat") ?? ""
-        let lines = statistics.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
-        let cached = lines.filter { $0.count == 2 && self.reclaimable.contains($0[0]) }.compactMap { Int64($0[1]) }
+        let cached = Self.statistics(self.reclaimable, in: directory, read)
         // The files are not read atomically, so the cache may appear larger than the usage.
         return max(0, limit - cached.reduce(usage) { max(0, $0 - $1) })
     }
