@@ -213,6 +213,20 @@ class SQLConnections(WithConnections):
         admin, query = self.connect(), "SELECT state, query FROM pg_stat_activity WHERE application_name = 'forgetful'"
         nodes.wait_until(lambda: admin.query(query) == [("idle in transaction", "BEGIN")], "the transaction is listed")
 
+    def test_the_list_of_queries_shows_the_age_and_the_client_of_a_failed_transaction(self):
+        self.connect(application_name="failed").error("BEGIN; SELECT missing")
+        admin, query = self.connect(), """SELECT state, client_addr FROM pg_stat_activity
+            WHERE application_name = 'failed' AND xact_start BETWEEN backend_start AND state_change AND client_port > 0"""
+        nodes.wait_until(lambda: admin.query(query) == [("idle in transaction (aborted)", "127.0.0.1")], "the transaction is listed")
+
+    def test_the_list_of_queries_masks_the_secrets_after_set(self):
+        admin, other = self.connect(), self.connect(application_name="setter")
+        other.error("BEGIN; SELECT missing")
+        for text in ["ALTER TABLE t SET (password = 'hunter22')", "SET secret.x = 'hunter22'", "SET LOCAL my.token TO 'hunter22'"]:
+            other.error(text)
+            shown = admin.value("SELECT query FROM pg_stat_activity WHERE application_name = 'setter'")
+            self.assertEqual(shown, text.replace("hunter22", "********"))
+
     def test_a_long_query_of_the_catalogs_leaves_the_last_place_to_others(self):
         self.occupy(3)
         self.connect().start("SELECT max(a.proname || b.proname || c.proname || d.proname) FROM pg_proc a, pg_proc b, pg_proc c, pg_proc d")

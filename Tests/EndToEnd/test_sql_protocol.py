@@ -139,6 +139,12 @@ class SQLProtocol(harness.WithDirectory):
                   "SHOW TRANSACTION ISOLATION LEVEL", "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
                   "SHOW transaction_read_only", "BEGIN; END")
 
+    def test_a_transaction_keeps_its_isolation_level(self):
+        show, lower = "SHOW transaction_isolation", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED"
+        self.same("SET default_transaction_isolation = 'repeatable read'", "BEGIN", "SELECT 1 AS x", lower, "ROLLBACK",
+                  "BEGIN", lower, show, "COMMIT", "BEGIN", "SET default_transaction_isolation = 'read committed'", show, "COMMIT", show,
+                  "BEGIN ISOLATION LEVEL REPEATABLE READ", "RESET ALL", show, "SAVEPOINT a", lower, "ROLLBACK", show)
+
     def test_settings_follow_transactions(self):
         self.connect(application_name="first", options="-c statement_timeout=90s --my.option=a\\ b", client_encoding="'utf-8'")
         noon = "SELECT '2024-07-01 12:00+00'::timestamptz::text AS t"

@@ -33,12 +33,22 @@ package struct ClientActivity: Sendable {
     package var application: String?
     package var startedAt: Int64?
     package var queryStartedAt: Int64?
+    package var stateChangedAt: Int64?
+    package var transactionStartedAt: Int64?
+    package var host: String?
+    package var port: Int?
     /// The current or last statement, without its secrets.
     package var query: String?
     package var isActive = true
-    package var isInTransaction = false
+    package var hasFailedTransaction = false
     /// Whether a query waits for admission.
     package var isQueued = false
+
+    var state: String {
+        if self.isActive { return "active" }
+        if self.transactionStartedAt == nil { return "idle" }
+        return self.hasFailedTransaction ? "idle in transaction (aborted)" : "idle in transaction"
+    }
 
     package init(processID: Int32, user: String) { (self.processID, self.user) = (processID, user) }
 }

@@ -84,6 +84,7 @@ final class ClientConnection {
         let key = (self.control.processID, self.control.secret)
         let core = try ConnectionCore(backend, login: login, isSuperuser: role == .admin, key: key)
         backend.core = core
+        backend.client.setPeer(self.control.socket.peer)
         self.server.configuration.admission.add(backend.client)
         defer { self.server.configuration.admission.remove(backend.client) }
         while true {
@@ -94,7 +95,7 @@ final class ClientConnection {
                 guard try core.process(&self.input) else { return }
             }
             backend.releaseSnapshots()
-            backend.client.becomeIdle(isInTransaction: core.isInTransaction)
+            backend.client.becomeIdle(isInTransaction: core.isInTransaction, hasFailed: core.hasFailedTransaction)
             self.control.becomeIdle(limit: core.idleLimit)
             try self.receive()
         }

@@ -31,16 +31,33 @@ package final class QueryAdmission: ServerClients {
 
         private static var now: Int64 { SystemWallClock().millisecondsSince1970 * 1_000 }
 
-        /// Records the start of a statement.
-        package func begin(_ text: [UInt8]) {
+        /// Records the start of a statement, which also starts a transaction unless one is in progress.
+        package func begin(_ text: [UInt8], isInTransaction: Bool = false) {
             let now = Self.now
-            self.state.withLock { ($0.text, $0.activity.queryStartedAt, $0.activity.isActive) = (text, now, true) }
+            self.state.withLock { state in
+                (state.text, state.activity.isActive) = (text, true)
+                (state.activity.queryStartedAt, state.activity.stateChangedAt) = (now, now)
+                if !isInTransaction { state.activity.transactionStartedAt = now }
+            }
         }
 
         func becomeActive() { self.state.withLock { $0.activity.isActive = true } }
 
-        func becomeIdle(isInTransaction: Bool) {
-            self.state.withLock { ($0.activity.isActive, $0.activity.isInTransaction) = (false, isInTransaction) }
+        func becomeIdle(isInTransaction: Bool, hasFailed: Bool) {
+            let now = Self.now
+            self.state.withLock { state in
+                (state.activity.isActive, state.activity.hasFailedTransaction) = (false, hasFailed)
+                state.activity.stateChangedAt = now
+                state.activity.transactionStartedAt = isInTransaction ? state.activity.transactionStartedAt ?? now : nil
+            }
+        }
+
+        /// Records the client's address, which has the form `HOST:PORT`.
+        func setPeer(_ peer: String) {
+            guard let colon = peer.lastIndex(of: ":") else { return }
+            self.state.withLock {
+                ($0.activity.host, $0.activity.port) = (String(peer[..<colon]), Int(peer[colon...].dropFirst()))
+            }
         }
 
         func setApplication(_ name: String?) { self.state.withLock { $0.activity.application = name } }

@@ -48,7 +48,7 @@ final class SessionBackend: ConnectionBackend {
     }
 
     func startStatement(_ text: [UInt8], timeoutMilliseconds: Int) {
-        self.client.begin(text)
+        self.client.begin(text, isInTransaction: self.core?.isInTransaction == true)
         self.control.startTimer(milliseconds: timeoutMilliseconds)
     }
 

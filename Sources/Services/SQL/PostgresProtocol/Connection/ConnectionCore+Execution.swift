@@ -102,7 +102,7 @@ extension ConnectionCore {
             return tag
         case .use(let schema): return try self.use(schema)
         case .resetAll:
-            self.settings.restore(ConnectionSettings.Values())
+            self.settings.resetAll()
             return "RESET"
         case .show(let name):
             portal.source = RowSource(self.columns(of: portal.statement) ?? [], rows: try self.show(name))
@@ -151,6 +151,7 @@ extension ConnectionCore {
         if engine.columns == nil, self.settings["transaction_read_only"] == "on" {
             throw QueryError(state: .readOnlyTransaction, "\(engine.command) cannot run in a read-only transaction")
         }
+        if self.isInTransaction { self.settings.isIsolationFixed = true }
         let result: any EngineResult
         do { result = try engine.open(parameters) } catch { throw error.moved(by: statement.syntax.query?.offset) }
         for change in result.changedSettings {

@@ -37,6 +37,7 @@ struct Transaction {
 extension ConnectionCore {
     func begin(_ modes: [SessionStatement.Assignment]) throws(QueryError) {
         if self.transaction.status != .idle { self.warn(.activeTransaction, "a transaction is already in progress") }
+        self.settings.beginTransaction()
         for (name, value) in modes { try self.settings.set(name, to: value, isLocal: true) }
         self.transaction.status = .active
         self.passModes()
@@ -75,6 +76,7 @@ extension ConnectionCore {
         guard self.transaction.savepoints.count < ProtocolLimits.savepoints else {
             throw .tooMany("savepoints", ProtocolLimits.savepoints, help: "release some of them")
         }
+        self.settings.isIsolationFixed = true
         self.transaction.savepoints.append((name, self.settings.values, self.transaction.writeCount))
     }
 

@@ -52,6 +52,7 @@ package final class ConnectionCore {
     }
 
     package var isInTransaction: Bool { self.transaction.status != .idle }
+    package var hasFailedTransaction: Bool { self.transaction.status == .failed }
 
     /// Answers the complete messages in the input, and returns false if the client has ended the connection.
     ///

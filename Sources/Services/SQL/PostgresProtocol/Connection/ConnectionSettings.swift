@@ -23,6 +23,11 @@ struct ConnectionSettings {
     /// The warnings that the client has not received yet.
     var warnings: [String] = []
 
+    /// Whether the transaction has run a query or has set a savepoint.
+    var isIsolationFixed = false
+
+    /// The defaults at the start of the transaction, which later changes of them do not affect.
+    private var inherited: (isolation: String?, readOnly: String?)?
     private let backend: any ConnectionBackend
 
     /// The values that `RESET` restores, which include the startup parameters.
@@ -66,6 +71,10 @@ struct ConnectionSettings {
         guard self.all[name] != nil || self.values.current.count < ProtocolLimits.changedSettings else {
             throw .tooMany("changed settings", ProtocolLimits.changedSettings, help: "use RESET ALL")
         }
+        if self.isIsolationFixed, name == "transaction_isolation", value != self.all[name] {
+            let message = "the isolation level cannot change after a transaction's first query or savepoint"
+            throw QueryError(state: .activeTransaction, message, help: "set it with BEGIN ISOLATION LEVEL")
+        }
         if isLocal, value == self.all[name] { return }
         self.all[name] = value
         var values = self.values
@@ -98,19 +107,41 @@ struct ConnectionSettings {
         if values.current != previous { self.update() }
     }
 
+    /// Resets all settings except the modes of the current transaction.
+    mutating func resetAll() {
+        self.restore(
+            Values(
+                current: self.values.current.filter {
+                    $0.key == "transaction_isolation" || $0.key == "transaction_read_only"
+                }
+            )
+        )
+    }
+
+    private var defaultModes: (isolation: String?, readOnly: String?) {
+        (self.all["default_transaction_isolation"], self.all["default_transaction_read_only"])
+    }
+
+    mutating func beginTransaction() { self.inherited = self.inherited ?? self.defaultModes }
+
     mutating func endTransaction(commits: Bool) {
+        let inherited = self.inherited.take()
+        self.isIsolationFixed = false
         guard let committed = self.committed else { return }
         let kept = commits ? self.values.lasting : committed
         self.restore(Values(current: kept, lasting: kept))
         self.committed = nil
+        if let inherited, inherited != self.defaultModes { self.update() }
     }
 
     private mutating func update() {
         var all = self.defaults.merging(self.values.current) { $1 }
         all["transaction_read_only"] =
-            self.values.current["transaction_read_only"] ?? all["default_transaction_read_only"]
+            self.values.current["transaction_read_only"] ?? self.inherited?.readOnly
+            ?? all["default_transaction_read_only"]
         all["transaction_isolation"] =
-            self.values.current["transaction_isolation"] ?? all["default_transaction_isolation"]
+            self.values.current["transaction_isolation"] ?? self.inherited?.isolation
+            ?? all["default_transaction_isolation"]
         for name in SettingDefinition.engineNames where all[name] != self.all[name] {
             // The engine has accepted this value before.
             try? self.backend.set(name.lowercased(), to: all[name] ?? "")

@@ -29,7 +29,7 @@ package struct SQLSecrets {
             switch token.kind {
             case .open:
                 let keyword = previous.map { self.text(of: $0).lowercased() } ?? ""
-                lists.append(previous?.kind == .string || keyword == "with" || keyword == "options")
+                lists.append(previous?.kind == .string || ["with", "options", "set"].contains(keyword))
                 name = nil
             case .close, .separator:
                 if token.kind == .close { _ = lists.popLast() }
@@ -37,9 +37,13 @@ package struct SQLSecrets {
             case .assignment where lists.last != true: name = previous
             case .word, .string:
                 if let name, self.isSecret(name) {
-                    self.ranges.append(token.range)
+                    let isKeyword = lists.isEmpty && self.isWord(token, among: ["to"])
+                    if !isKeyword { self.ranges.append(token.range) }
                 } else {
-                    name = lists.last == true ? token : nil
+                    let isSetting =
+                        lists.isEmpty && self.isWord(previous, among: ["set"])
+                        || name != nil && self.isWord(previous, among: ["local", "session"])
+                    name = lists.last == true || isSetting ? token : nil
                 }
             case .assignment, .parameter, .other: break
             }
@@ -88,6 +92,10 @@ package struct SQLSecrets {
     static func isSecret(_ name: String) -> Bool { Secret.isSecret(name) }
 
     private func isSecret(_ name: LenientScanner.Token) -> Bool { Self.isSecret(self.text(of: name)) }
+
+    private func isWord(_ token: LenientScanner.Token?, among words: [String]) -> Bool {
+        token.map { $0.kind == .word && words.contains(self.text(of: $0).lowercased()) } ?? false
+    }
 
     private func text(of token: LenientScanner.Token) -> String {
         String(decoding: self.bytes[token.range], as: UTF8.self)
