@@ -148,6 +148,29 @@ class PostgresStandbys(capture.WithDatabase):
         self.until(lambda: self.sql("TABLE u ORDER BY 1") == self.sql("TABLE t ORDER BY 1"), "the sink has all changes")
         self.assertNotIn("may be wrong", self.job.log)
 
+    def test_a_job_names_the_standby_for_which_its_slot_waits(self):
+        self.server = self.enterContext(Server(18))
+        self.begin()
+
+        self.sql("""SELECT pg_create_physical_replication_slot('absent', true);
+            ALTER SYSTEM SET synchronized_standby_slots = 'absent'; SELECT pg_reload_conf()""")
+
+        self.until(lambda: self.sql("UPDATE t SET v = v + 1") or "slot absent" in self.weir("why", "./state/job").stdout, "it is named")
+        self.sql("ALTER SYSTEM RESET synchronized_standby_slots; SELECT pg_reload_conf()")
+        self.agrees()
+        self.until(lambda: "slot absent" not in self.weir("why", "./state/job").stdout, "the warning ends")
+
+    def test_the_error_of_a_slot_that_was_idle_names_the_timeout(self):
+        self.server = self.enterContext(Server(18))
+        self.begin()
+        self.kill()
+        self.sql("ALTER SYSTEM SET idle_replication_slot_timeout = 1; SELECT pg_reload_conf()")
+        eventually(lambda: self.sql("CHECKPOINT; SELECT 1 FROM pg_replication_slots WHERE invalidation_reason > ''"), "the slot is lost")
+
+        self.start(capture.COPY)
+
+        self.fails("raise idle_replication_slot_timeout")
+
     def test_a_failover_that_loses_transactions_stops_the_job(self):
         self.start_servers(18, sync_replication_slots="on")
         self.start(capture.COPY, url=self.url)

@@ -81,6 +81,16 @@ extension StreamFormats {
         }
     }
 
+    /// Returns whether one reader of a transaction log can follow some tables in addition to others.
+    package func canShareLog(_ added: [TableReference], with present: [TableReference]) throws -> Bool {
+        func changes(of reference: TableReference) throws -> (any TransactionalSource)? {
+            let call = try self.options(of: reference).checkedCall(as: .streamSource)
+            return try self.formats.connector(of: reference).typed?.makeSource(call)?.capabilities.transactions
+        }
+        let others = try present.compactMap(changes)
+        return try added.compactMap(changes).allSatisfy { try $0.canShareLog(with: others) }
+    }
+
     /// Returns the reference by which a batch query reads the present rows of followed files, or nil for other tables.
     package func presentFiles(of reference: TableReference) throws(QueryError) -> TableReference? {
         let options = try self.options(of: reference)

@@ -27,12 +27,19 @@ package protocol TransactionalSource: StreamSource {
         owner: String?
     ) throws(ConnectorError) -> [StreamSplit]
 
+    /// Returns whether one reader of the log can receive the changes of this table and those of the others.
+    func canShareLog(with others: [any TransactionalSource]) throws(ConnectorError) -> Bool
+
     /// Creates one subtask's reader for each member, which may buffer large transactions in `scratchDirectory`.
     func makeReaders(
         of members: [any TransactionalSource],
         scratchDirectory: String?,
         wake: @escaping @Sendable () -> Void
     ) -> [any TransactionalReader]
+}
+
+extension TransactionalSource {
+    package func canShareLog(with others: [any TransactionalSource]) throws(ConnectorError) -> Bool { true }
 }
 
 /// The reader of a ``TransactionalSource``.

@@ -18,6 +18,9 @@ package struct ConnectorCaller: Sendable {
     /// A name of the output that is being committed, which stays the same if another node runs the job again.
     package let outputID: String?
 
+    /// The time after which a call stops waiting for an outage to end, or nil if only the connector limits it.
+    package var outageLimit: Duration? = ConnectorCaller.current?.outageLimit
+
     package init(
         outputID: String? = nil,
         warn: (@Sendable (String) -> Void)? = nil,

@@ -246,16 +246,17 @@ final class RegistryClient: Sendable {
 
     /// Repeats lookups until they are no longer pending, blocking the calling thread.
     func waiting<Value>(_ lookup: (@escaping Wake) throws(QueryError) -> Value) throws(QueryError) -> Value {
-        let (signal, deadline) = (DispatchSemaphore(value: 0), ContinuousClock.now + Self.waitLimit)
         let caller = ConnectorCaller.current
+        let (signal, start) = (DispatchSemaphore(value: 0), ContinuousClock.now)
+        let limit = caller == nil ? Self.waitLimit : caller?.outageLimit
         var reported = ""
         while true {
             do { return try lookup { signal.signal() } } catch {
                 guard error.isPending else { throw error }
                 guard caller?.isCancelled() != true else { throw QueryError.cancelled }
-                guard caller != nil || ContinuousClock.now < deadline else {
+                if let limit, ContinuousClock.now - start >= limit {
                     let message =
-                        "the schema registry \(self.bases[0].origin) was unavailable for \(Self.waitLimit.components.seconds) seconds"
+                        "the schema registry \(self.bases[0].origin) was unavailable for \(limit.components.seconds) seconds"
                     throw QueryError("registry", message, help: "check the option registry", cause: .transient)
                 }
                 if !error.message.isEmpty, error.message != reported { (caller?.warn ?? self.warn)(error.message) }

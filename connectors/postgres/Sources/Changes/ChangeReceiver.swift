@@ -105,6 +105,7 @@ final class ChangeReceiver {
                 help: "correct the URL, or \(SlotState.restartAdvice)"
             )
         }
+        try self.checkAddresses(connection)
         // The name shows other runs that the publication is in use.
         try connection.execute(
             "SET application_name = \(Quoted.literal(self.capture.ownPublication)); SET lock_timeout = 0"
@@ -113,6 +114,19 @@ final class ChangeReceiver {
         if self.position == LogPosition.beforeSnapshot { try self.readSnapshot(connection) }
         var stream = try ChangeStream(self, connection)
         try stream.run()
+    }
+
+    /// Throws if the address of a table leads to another database than the one that has the slot.
+    private func checkAddresses(_ connection: PostgresConnection) throws(PostgresError) {
+        var checked: Set = [self.capture.server.description]
+        for (source, _) in self.capture.members where checked.insert(source.server.description).inserted {
+            let other = try PostgresConnection(source.server, whileWaiting: self.waiting())
+            guard try other.databaseIdentity() != connection.databaseIdentity() else { continue }
+            throw PostgresError(
+                "the table \(source.table) is now in the database \(source.server), which does not have the job's replication slot",
+                help: "correct the URL, or \(SlotState.restartAdvice)"
+            )
+        }
     }
 
     func connect(isForReplication: Bool = false) throws(PostgresError) -> PostgresConnection {

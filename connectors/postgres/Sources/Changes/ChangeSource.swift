@@ -109,9 +109,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
             for source in sources {
                 current = source
                 let connection = try PostgresConnection.forCatalog(of: source.server)
-                // Copies of a server have the same system identifier.
-                let identity = try connection.row("SELECT pg_postmaster_start_time(), current_database()", width: 2)
-                databases.append([try connection.requireReplication(on: source.server)] + identity)
+                try databases.append([connection.requireReplication(on: source.server)] + connection.databaseIdentity())
             }
             for first in sources.indices where bookmarks[first] == nil {
                 current = sources[first]
@@ -159,6 +157,24 @@ struct ChangeSource: TransactionalSource, CapableSource {
                 categories: table.categories,
                 columnDigests: try table.columnDigests(for: member.schema)
             )
+        }
+    }
+
+    func canShareLog(with others: [any TransactionalSource]) throws(ConnectorError) -> Bool {
+        let names = others.compactMap { $0 as? ChangeSource }.filter {
+            $0.server.description == self.server.description
+        }.map(\.table)
+        do throws(PostgresError) {
+            let connection = try PostgresConnection.forCatalog(of: self.server)
+            let oid = try connection.relation(named: self.table).oid
+            let query = """
+                SELECT relid::oid FROM pg_partition_tree(\(oid)::oid) UNION SELECT relid::oid FROM pg_partition_ancestors(\(oid)::oid)
+                """
+            let related = Set(try connection.rows(query, width: 1).compactMap { UInt32($0[0]) }).subtracting([oid])
+            return related.isEmpty
+                || related.isDisjoint(with: names.compactMap { try? connection.relation(named: $0).oid })
+        } catch {
+            throw error.connectorError("read \(self.summary)")
         }
     }
 

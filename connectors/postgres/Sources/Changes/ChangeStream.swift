@@ -27,6 +27,9 @@ struct ChangeStream {
     /// The number of times, 20 ms apart, that an advance checks whether the server has released the slot.
     private static let departureLimit = 150
 
+    /// The time without progress after which the server is asked whether it is waiting for a standby.
+    private static let stallInterval: Int64 = 2_000
+
     private let receiver: ChangeReceiver
     private let capture: SlotCapture
     private let connection: PostgresConnection
@@ -40,7 +43,9 @@ struct ChangeStream {
     /// Values that change with the definitions of the tables, and with their entries in the publication.
     private var versions: (tables: String, entries: String)?
     private var published: (position: Int64, time: Int64)
+    private var progress: (position: Int64, time: Int64) = (0, ChangeChannel.now)
     private var probedAt: Int64 = 0
+    private var isReplicating = false
     private var receivedAt = ChangeChannel.now
     private let startedAt = ChangeChannel.now
 
@@ -108,6 +113,7 @@ struct ChangeStream {
         )
         // Another client could move the slot until this connection acquired it.
         _ = try self.checkSlot()
+        self.isReplicating = true
         self.receiver.warn(nil)
     }
 
@@ -216,10 +222,10 @@ struct ChangeStream {
                 UNION ALL SELECT xmin FROM pg_publication WHERE pubname = \(publication)) versions),
               (SELECT sum(r.oid::bigint) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
                 WHERE pubname = \(publication) AND prrelid = \(tables)),
-              current_setting('synchronous_standby_names')
+              current_setting('synchronous_standby_names'), current_setting('synchronized_standby_slots', true)
             """
         self.probedAt = ChangeChannel.now
-        let row = try self.catalog.row(query, width: 4)
+        let row = try self.catalog.row(query, width: 5)
         try self.feedback.noteStandbyNames(row[3], isTemporary: self.capture.slot.isTemporary)
         if row[1] != self.versions?.tables || row[2] != self.versions?.entries {
             self.tables = try self.capture.open(self.catalog)
@@ -237,5 +243,23 @@ struct ChangeStream {
         self.receiver.channel.state.withLock {
             $0.queue.noteEndOfLog(LogPosition.parse(row[0]) ?? 0, at: self.probedAt)
         }
+        // Before replication has started, the warning may be that of an outage.
+        guard self.isReplicating else { return }
+        try self.reportStandbys(mayWait: !row[4].isEmpty && self.assembler.received < LogPosition.parse(row[0]) ?? 0)
+    }
+
+    /// Warns while the server withholds changes because a standby has not received them.
+    private mutating func reportStandbys(mayWait: Bool) throws(PostgresError) {
+        guard mayWait, self.assembler.received == self.progress.position else {
+            self.progress = (self.assembler.received, self.probedAt)
+            return self.receiver.warn(nil)
+        }
+        guard self.probedAt - self.progress.time >= Self.stallInterval,
+            case let slots = try self.catalog.awaitedStandbys(ofSlot: self.capture.slot.name), !slots.isEmpty
+        else { return }
+        self.receiver.warn(
+            "sends no changes until the standby of the slot \(slots.joined(separator: ", ")) has received them "
+                + "(WaitForStandbyConfirmation); start that standby, or remove its slot from synchronized_standby_slots"
+        )
     }
 }

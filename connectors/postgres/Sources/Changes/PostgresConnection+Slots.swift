@@ -43,18 +43,37 @@ extension PostgresConnection {
         return try Self.forCatalog(of: server, isForReplication: true).row("IDENTIFY_SYSTEM", width: 4)[0]
     }
 
+    /// Returns values that distinguish the database from its copies, which have the same system identifier.
+    func databaseIdentity() throws(PostgresError) -> [String] {
+        try self.row("SELECT pg_postmaster_start_time(), current_database()", width: 2)
+    }
+
     // MARK: Slots
+
+    /// Returns the slots of the standbys for which the server withholds the changes of a failover slot, if it does.
+    func awaitedStandbys(ofSlot name: String) throws(PostgresError) -> [String] {
+        let query = """
+            SELECT listed FROM regexp_split_to_table(lower(current_setting('synchronized_standby_slots')), '[ ,"]+') listed
+            WHERE listed <> ''
+              AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = listed AND restart_lsn >= pg_current_wal_flush_lsn())
+              AND EXISTS (SELECT FROM pg_replication_slots JOIN pg_stat_activity ON pid = active_pid
+                WHERE slot_name = \(Quoted.literal(name)) AND wait_event = 'WaitForStandbyConfirmation')
+            """
+        return try self.rows(query, width: 1).map { $0[0] }
+    }
 
     func slot(named name: String) throws(PostgresError) -> SlotState? {
         let query = """
-            SELECT confirmed_flush_lsn, wal_status = 'lost', plugin = 'pgoutput' AND database = current_database(), active_pid
-            FROM pg_replication_slots WHERE slot_name = \(Quoted.literal(name))
+            SELECT confirmed_flush_lsn, wal_status = 'lost', plugin = 'pgoutput' AND database = current_database(), active_pid,
+              to_jsonb(slot) ->> 'invalidation_reason'
+            FROM pg_replication_slots slot WHERE slot_name = \(Quoted.literal(name))
             """
-        return try self.rows(query, width: 4).first.map {
+        return try self.rows(query, width: 5).first.map {
             SlotState(
                 name: name,
                 confirmed: LogPosition.parse($0[0]) ?? 0,
-                isLost: $0[1] == "t",
+                isLost: $0[1] == "t" || !$0[4].isEmpty,
+                invalidationReason: $0[4],
                 isCompatible: $0[2] == "t",
                 process: Int($0[3])
             )

@@ -37,7 +37,7 @@ struct Outage: Sendable {
             let caller = ConnectorCaller.current
             if caller?.isCancelled() == true { throw .interrupted }
             guard waited >= Self.silenceLimit else { return hasWarned = false }
-            guard caller != nil else { throw .disconnected("the server does not respond") }
+            guard let caller, caller.outageLimit == nil else { throw .disconnected("the server does not respond") }
             guard !exchange(&hasWarned, with: true) else { return }
             Self.warn("waiting for PostgreSQL at \(self.server): a statement is slow, or is waiting for a lock")
         }
@@ -51,7 +51,7 @@ struct Outage: Sendable {
         var deadline: ContinuousClock.Instant?
         while true {
             do { return try body() } catch {
-                let end = deadline ?? .now + self.timeout
+                let end = deadline ?? .now + min(self.timeout, ConnectorCaller.current?.outageLimit ?? self.timeout)
                 guard error.isTransient, let caller = ConnectorCaller.current, .now < end else { throw error }
                 if reported.insert(error.code).inserted {
                     Self.warn("waiting for PostgreSQL at \(self.server): \(error.message)")

@@ -151,14 +151,17 @@ final class RetriedCall<Value: Sendable>: @unchecked Sendable {
         if isFirst || received > self.receivedBytes { (self.failingSince, self.counts.failures) = (now, 0) }
         self.receivedBytes = received
         let elapsed = now - (self.failingSince ?? now)
+        let callerLimit = self.caller?.outageLimit.map { Int64($0 / .milliseconds(1)) } ?? .max
         let limit = min(
+            callerLimit,
             self.queue.policy.timeoutMilliseconds,
             isFirstContact ? RetryPolicy.firstContactMilliseconds : .max
         )
         let text = "retrying to \(operation.subject) (\(elapsed / 1_000) s of at most \(limit / 1_000) s): \(error)"
         self.queue.report(text, adding: isFirst ? 1 : 0)
         guard elapsed < limit else {
-            let advice = isFirstContact ? "check the address of the server" : "s3.retry-timeout sets this limit"
+            let remedy = limit == callerLimit ? "try again later" : "s3.retry-timeout sets this limit"
+            let advice = isFirstContact ? "check the address of the server" : remedy
             return self.fail(
                 .transient("\(error); \(self.counts.failures + 1) attempts failed in \(elapsed / 1_000) s; \(advice)")
             )

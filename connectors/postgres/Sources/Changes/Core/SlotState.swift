@@ -9,8 +9,11 @@ struct SlotState: Hashable {
     /// The position before which the server no longer sends transactions.
     var confirmed: Int64
 
-    /// Whether the server has removed a part of the log that the slot needs.
+    /// Whether the server has invalidated the slot.
     var isLost = false
+
+    /// The cause of that, which servers before version 17 do not report.
+    var invalidationReason = ""
 
     /// Whether the slot uses pgoutput and belongs to the current database.
     var isCompatible = true
@@ -35,10 +38,16 @@ struct SlotState: Hashable {
             )
         }
         guard !slot.isLost else {
+            let (cause, remedy) =
+                switch slot.invalidationReason {
+                case "", "wal_removed":
+                    ("the server has removed the log that it needs", "raise max_slot_wal_keep_size, ")
+                case "idle_timeout": ("it was not used for too long", "raise idle_replication_slot_timeout, ")
+                default: ("the server has invalidated it (\(slot.invalidationReason))", "")
+                }
             throw PostgresError(
-                "the replication slot \(name) is lost, because the server has removed the log that it needs",
-                help:
-                    "raise max_slot_wal_keep_size, drop the slot with weir postgres slots --drop, and \(self.restartAdvice)"
+                "the replication slot \(name) is lost, because \(cause)",
+                help: "\(remedy)drop the slot with weir postgres slots --drop, and \(self.restartAdvice)"
             )
         }
         guard slot.confirmed <= position else {
