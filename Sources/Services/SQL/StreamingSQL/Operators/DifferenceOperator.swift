@@ -196,18 +196,14 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
         try self.rows?.add(changes)
         let rows = ColumnBatch(self.output.map { changes.rows.columns[$0] }, count: changes.count)
         let result = ChangeBatch(rows, weights: changes.weights)
-        guard self.hasErrorColumn, let errors = changes.rows.columns.last,
-            (0..<rows.count).contains(where: { !errors.isNull($0) })
-        else { return result }
-        for row in 0..<rows.count {
-            guard case .bytes(let message) = errors[row] else { continue }
+        guard self.hasErrorColumn, let errors = changes.rows.columns.last else { return result }
+        return try result.removingRows(with: errors) { row, message throws(QueryError) in
             try self.failures.add(
                 row,
                 of: result,
                 QueryError("invalid-value", String(decoding: message, as: UTF8.self))
             )
         }
-        return result.gathered(Selection((0..<rows.count).filter(errors.isNull)))
     }
 
     func shrink() throws(QueryError) { try self.rows?.shrink() }
@@ -220,31 +216,4 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     }
 
     var metrics: OperatorMetrics { self.rows?.metrics ?? OperatorMetrics() }
-}
-
-extension ChangeBatch {
-    /// The same rows with the opposite weights.
-    var negated: ChangeBatch {
-        let weights = Column(.int64, count: self.count)
-        for row in 0..<self.count { weights.int64s[row] = -(self.weights?.int64s[row] ?? 1) }
-        return ChangeBatch(self.rows, weights: weights)
-    }
-
-    /// Replaces positive weights with repeated rows, up to the size of a batch, and returns the changes that remain.
-    fileprivate mutating func takeUnitRows() -> ChangeBatch? {
-        guard let weights = self.weights, (0..<self.count).contains(where: { weights.int64s[$0] != 1 }) else {
-            self = ChangeBatch(self.rows)
-            return nil
-        }
-        var (repeated, rest, left) = ([Int](), [Int](), [Scalar]())
-        for row in 0..<self.count {
-            let count = min(weights.int64s[row], Int64(ColumnBatch.rowLimit - repeated.count))
-            repeated += repeatElement(row, count: Int(count))
-            guard count < weights.int64s[row] else { continue }
-            rest.append(row)
-            left.append(.int64(weights.int64s[row] - count))
-        }
-        defer { self = ChangeBatch(self.rows.gathered(Selection(repeated))) }
-        return rest.isEmpty ? nil : ChangeBatch(self.rows.gathered(Selection(rest)), weights: Column(.int64, left))
-    }
 }
