@@ -174,6 +174,7 @@ class NodeMemory(WithCluster):
         holder = self.keyed("holder", ':memory "1GiB"')
         self.until(lambda: self.holders().get(holder, {}).get("usedBytes", 0) > 120 * MIB, "the state is built")
 
+        self.assertIn("may have to wait", self.weir("check", self.write("new.sql", "CREATE MATERIALIZED VIEW m AS FROM a")).stderr)
         self.sql.run("REFRESH MATERIALIZED VIEW batch")
         self.sql.start("CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM a")
         self.until(lambda: self.sql.fill(len(self.sql.buffer) + 1) or b"weir nodes --memory" in self.sql.buffer, "a notice says why")

@@ -5,9 +5,10 @@ import tarfile
 import tempfile
 
 import harness
+import nodes
 from postgres_server import Server
 from released_views import HERE, connected, without_owner
-from serving import eventually
+from serving import eventually, request
 
 ARCHIVE = harness.ROOT / "Tests/Released/layers/data.tar.xz"
 DEFINITIONS = f"""CREATE TABLE t (k INT, day DATE) WITH (path = '{HERE}/*.jsonl', follow = true);
@@ -44,6 +45,24 @@ class Layers(harness.WithDirectory):
 
         self.assertEqual(self.sql.value("TABLE captured"), "7")
         eventually(lambda: "--allow-hosts" in str(self.sql.query("SELECT error FROM weir.views")), "the capture tries to connect")
+
+
+class CaptureNames(harness.WithDirectory):
+    def test_only_an_admin_sees_the_digest_in_the_name_of_a_stored_capture(self):
+        with tarfile.open(ARCHIVE) as archive:
+            archive.extractall(self.directory)
+        tokens = self.write("tokens", "".join(f"{role * 5} role={role}\n" for role in ("admin", "read")))
+        node = nodes.Node(harness.WEIR, self.directory / "node", options=["--http-tokens", tokens]).start()
+        self.addCleanup(node.stop)
+
+        def get(role, path):
+            return request(node.http, "GET", path, None, {"Authorization": f"Bearer {role * 5}"})
+
+        (job,) = [job for job in get("admin", "/v1/jobs").json if "capture_" in job["program"]]
+
+        self.assertIn("weir.capture_xxxxxxxx", get("read", "/v1/jobs").text)
+        for path in ["/v1/jobs", "/metrics", *(f"/v1/jobs/{job['id']}{route}" for route in ("", "/program", "/logs", "/checkpoints"))]:
+            self.assertNotIn(job["view"][-8:], get("read", path).text, path)
 
 
 if __name__ == "__main__":

@@ -240,6 +240,19 @@ class Catalog(WithCatalog):
         self.assertEqual(serving.eventually(lambda: received, "a request arrives")[0], PASSWORD)
         self.assertNotIn(PASSWORD, str([self.job(job), self.weir("logs", job), self.sql.query("SHOW CREATE TABLE t")]))
 
+    def test_only_an_admin_sees_the_credentials_of_a_table_in_a_program(self):
+        self.sql.run(f"""CREATE TABLE t (id INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/?api_key={PASSWORD}',
+                         headers = {{'X-Auth-Key': '{PASSWORD}'}});
+                         CREATE TABLE log (id INT) WITH (path = '{self.write("empty.jsonl", "")}', follow = true)""")
+        for name, text in [("send.sql", "INSERT INTO t FROM log"),
+                           ("send.fl", """(define-dataflow d (source rows (stored-table "log") :time :id)
+                                          (sink rows (stored-table "t")))""")]:
+            path = f"/v1/jobs/{self.submit(name, text)}/program"
+
+            shown = [self.ask(user, "GET", path).json["source"].count(PASSWORD) for user in ("admin", "read")]
+
+            self.assertEqual(shown, [2, 0], name)
+
     def test_a_mask_does_not_reveal_a_password_that_equals_the_user_name(self):
         database = self.enterContext(Server())
         database.sql(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'; CREATE TABLE t (a int)")

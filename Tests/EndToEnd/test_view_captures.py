@@ -1,10 +1,12 @@
 """Materialized views that share one capture of a PostgreSQL database, and their errors, which end with the bad rows."""
+import concurrent.futures
 import os
 import signal
 
 import harness
 import nodes
 import pgwire
+import serving
 from postgres_server import Server
 from test_view_changes import OnOneNode
 
@@ -177,6 +179,66 @@ class Captures(WithDatabase):
         self.assertEqual((self.fresh("rows"), self.fresh("m")), ([(2,)], [(3,)]))
 
 
+class Addresses(WithDatabase):
+    def create_copy(self):
+        self.server.sql("CREATE DATABASE copy")
+        self.server.sql("CREATE TABLE b (id int PRIMARY KEY, v int, w int, day date); INSERT INTO b VALUES (1, 70)", "copy")
+        return self.server.url("copy")
+
+    def test_a_view_follows_one_of_its_tables_to_another_database(self):
+        self.view("m", "SELECT a.v, b.v AS other FROM a JOIN b USING (id)")
+
+        self.sql.run(f"ALTER TABLE b SET (url = '{self.create_copy()}')")
+        self.server.sql("UPDATE a SET v = 11")
+
+        self.assertEqual(self.fresh("m"), [(11, 70)])
+
+    def test_views_follow_the_address_in_a_secret_and_leave_no_slot_behind(self):
+        self.run_all(f"CREATE SECRET {self.schema} AS '{self.server.url()}'", f"ALTER TABLE b SET (url = SECRET {self.schema})",
+                     "CREATE MATERIALIZED VIEW daily WITH (refresh = '1 day') AS SELECT v FROM b")
+        self.view("m", "SELECT v FROM b")
+
+        self.sql.run(f"CREATE OR REPLACE SECRET {self.schema} AS '{self.create_copy()}'")
+        self.view("later", "SELECT v FROM b")
+
+        self.assertEqual((self.sql.value("TABLE later"), self.fresh("m")), ("70", [(70,)]))
+        self.becomes("daily", "70")
+        self.until(lambda: self.server.sql("SELECT database FROM pg_replication_slots") == ["copy"], "the old slot is dropped")
+
+
+class Choices(WithDatabase):
+    def captures(self):
+        jobs = serving.request(self.alive().http, "GET", "/v1/jobs").json
+        return {job["view"] for job in jobs if job.get("view", "").startswith("weir.capture_") and job["state"] == "running"}
+
+    def test_a_table_and_its_partition_both_have_views(self):
+        self.server.sql("CREATE TABLE whole (LIKE a INCLUDING ALL) PARTITION BY LIST (id); ALTER TABLE whole ATTACH PARTITION a DEFAULT")
+        self.declare("whole")
+        self.view("m", "SELECT sum(v) FROM whole")
+
+        self.view("part", "SELECT sum(v) FROM a")
+        self.server.sql("INSERT INTO whole VALUES (2, 5)")
+
+        self.assertEqual((self.fresh("m"), self.fresh("part")), ([(15,)], [(15,)]))
+
+    def test_a_view_that_succeeds_the_last_one_gets_a_capture_with_another_name(self):
+        self.view("m", "SELECT v FROM a")
+        before = self.captures()
+
+        self.sql.run("DROP MATERIALIZED VIEW m; CREATE MATERIALIZED VIEW m AS SELECT v FROM a")
+
+        self.assertEqual((self.read("m"), len(self.captures() - before)), ("10", 1))
+
+    def test_concurrent_views_share_a_capture_that_cannot_be_dropped(self):
+        create = f"CREATE MATERIALIZED VIEW {self.schema}.m{{}} AS SELECT v FROM {self.schema}.a"
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda number: self.connect().run(create.format(number)), range(3)))
+
+        (name,) = self.captures()
+
+        self.refuses(f"DROP MATERIALIZED VIEW {name}", "2BP01", "drop those views")
+
+
 class Errors(WithDatabase):
     def test_reads_fail_and_name_a_bad_row_until_it_is_corrected(self):
         self.view("m", "SELECT sum(v / w) FROM a")
@@ -238,7 +300,7 @@ class Errors(WithDatabase):
         self.fails("m", "5000 rows")
 
         self.server.sql("UPDATE a SET w = 1 WHERE id BETWEEN 2 AND 5000")
-        self.refuses("REFRESH MATERIALIZED VIEW m", "55000", "zero")
+        self.refuses("REFRESH MATERIALIZED VIEW m", "55000", "may already be corrected: division by zero")
         self.server.sql("DELETE FROM a WHERE id = 5001")
 
         self.assertEqual(self.fresh("m"), [(5004,)])

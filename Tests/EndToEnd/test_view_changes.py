@@ -1,6 +1,8 @@
 """Changes to stored definitions, which keep the state of views or rebuild them, and the checks before a deployment."""
+import http.server
 import json
 import subprocess
+import threading
 
 import broker
 import harness
@@ -275,6 +277,22 @@ class Files(OnOneNode):
         (self.folder / "t-old.jsonl").unlink()
         self.assertEqual(self.outcomes("", 5), (2, ["unchanged", "unchanged", "refused"]))
         self.assertEqual(self.outcomes(), (0, ["unchanged"] * 3))
+
+    def test_a_check_names_a_source_that_stays_unavailable(self):
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                self.send_response_only(503)
+                self.end_headers()
+
+            def do_HEAD(self):
+                self.do_GET()
+
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        path = self.write("web.sql", f"CREATE TABLE web WITH (path = 'http://127.0.0.1:{server.server_port}/rates.csv')")
+
+        self.assertRegex(self.weir("check", path, check=False).stdout, "refused.*rates.csv.*503")
 
     def test_a_checked_file_cannot_end_the_dry_run(self):
         path = self.write("ending.sql", f"SET dry_run = false; CREATE VIEW {self.schema}.p AS SELECT 1 AS x")

@@ -141,6 +141,54 @@ class Layers(WithTotals):
         self.sql.run(create.format("WITH (allow_skew = true)"))
         self.assertEqual(self.fresh("both_paths"), [(11,)])
 
+    def test_a_refresh_reads_the_bounded_table_of_a_view_again(self):
+        path = self.write("rates.csv", "k,rate\n1,2\n")
+        self.run_all(f"CREATE MATERIALIZED VIEW priced AS SELECT s * rate AS x FROM totals JOIN '{path}' USING (k)",
+                     "CREATE MATERIALIZED VIEW above AS FROM priced")
+
+        path.write_text("k,rate\n1,30\n")
+
+        self.assertEqual(self.fresh("above"), [(150,)])
+        self.append("t", (1, 1))
+        self.until(lambda: self.sql.value("TABLE priced") == "180", "the view still follows its input")
+
+    def test_a_join_has_the_random_values_of_its_input_and_warns_of_skew(self):
+        self.run_all("CREATE MATERIALIZED VIEW raw AS FROM t", "CREATE MATERIALIZED VIEW tagged AS SELECT k, random() AS r FROM raw")
+        create = "CREATE OR REPLACE MATERIALIZED VIEW joined {} AS SELECT DISTINCT r FROM tagged JOIN raw USING (k)"
+
+        self.run_all(create.format(""), create.format("WITH (allow_skew = true)"))
+
+        self.assertCountEqual(self.sql.query("TABLE joined"), self.sql.query("SELECT r FROM tagged"))
+        self.assertEqual(sum("allow_skew" in notice.message for notice in self.sql.notices), 1)
+
+    def test_a_job_that_reads_two_related_views_is_warned_of_skew(self):
+        self.sql.run("CREATE MATERIALIZED VIEW above AS FROM totals")
+        sources = "".join(f'(source {name} (stored-table "{self.schema}.{name}")) (sink {name} (distributed-path "{self.folder}/{name}"))'
+                          for name in ("totals", "above"))
+        for name, text, warns in [("two.sql", f"FROM {self.schema}.totals JOIN {self.schema}.above USING (k, s)", True),
+                                  ("two.fl", f"(define-dataflow two {sources})", True), ("one.sql", f"FROM {self.schema}.above", False)]:
+            done = self.weir("submit", self.write(name, text))
+            self.cancel(done.stdout.split()[0])
+
+            self.assertEqual("transaction in one before the other" in done.stderr, warns, name)
+
+    def test_reads_warn_while_the_health_of_a_view_cannot_be_checked(self):
+        def read():
+            self.sql.notices.clear()
+            self.sql.run("TABLE totals")
+            return str(self.sql.notices)
+
+        read()
+        self.addCleanup(self.nodes[0].signal, signal.SIGCONT)
+        self.nodes[0].signal(signal.SIGSTOP)
+
+        self.until(lambda: "health is unknown" in read(), "reads warn")
+        self.nodes[0].signal(signal.SIGCONT)
+        self.until(lambda: read() == "[]", "the warning ends")
+
+    def test_the_holders_of_memory_are_named_after_their_views(self):
+        self.until(lambda: f"{self.schema}.totals (job-" in self.weir("nodes", "--memory").stdout, "the view is listed")
+
     def test_the_number_of_layers_is_limited(self):
         layers = "".join(f"CREATE MATERIALIZED VIEW v{n + 1} AS FROM v{n};" for n in range(16))
         path = self.write("deep.sql", f"SET search_path = {self.schema}; CREATE MATERIALIZED VIEW v0 AS FROM t; {layers}")
@@ -219,7 +267,8 @@ class Time(OnOneNode):
     def test_each_form_of_comparison_gives_the_rows_of_a_query(self):
         self.add(*[days * 86_400 + 43_200 * (days % 2) for days in range(-40, 40, 3)])
         for test in ["ts::DATE = current_date + 2", "now() - INTERVAL '1 month' <= ts", "ts + INTERVAL '2 days' < localtimestamp",
-                     "epoch_ms(ts) >= epoch_ms(now()) - 500000000", "ts >= date_trunc('week', now()) AND k % 2 = 0"]:
+                     "epoch_ms(ts) >= epoch_ms(now()) - 500000000", "ts >= date_trunc('week', now()) AND k % 2 = 0",
+                     "NOT (ts < now() - INTERVAL '3 days')"]:
             query = f"SELECT count(*), min(k), max(k) FROM t WHERE {test}"
 
             self.sql.run(f"CREATE OR REPLACE MATERIALIZED VIEW m AS {query}")
@@ -245,6 +294,11 @@ class Time(OnOneNode):
             self.sql.notices.clear()
 
             self.until(lambda: self.sql.run("TABLE m") and "rows do not expire" in str(self.sql.notices), f"reads of {query} warn")
+
+    def test_a_check_warns_of_rows_that_will_not_expire(self):
+        path = self.write("lasting.sql", f"CREATE MATERIALIZED VIEW m AS SELECT k FROM {self.schema}.t WHERE k = 1 OR ts > now()")
+
+        self.assertIn("rows do not expire", self.weir("check", path).stderr)
 
     def test_a_time_of_arrival_is_no_cause_for_a_warning(self):
         self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT k, now() AS seen FROM t WHERE k > 0")

@@ -102,7 +102,10 @@ package struct ControlServer: Sendable {
         let access = self.access.tokens.map { tokens in
             AccessMiddleware(tokens: tokens) { try await jobs.job($0).map { String($0.program.programName) } }
         }
-        if let access { router.add(middleware: access) }
+        if let access {
+            router.add(middleware: access)
+            router.add(middleware: CaptureNameMiddleware())
+        }
         if let hasStarted { router.add(middleware: StartupMiddleware(node: self.node, hasStarted: hasStarted)) }
         let maps = KnownMaps()
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)

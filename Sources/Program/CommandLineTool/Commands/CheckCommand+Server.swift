@@ -1,4 +1,7 @@
+import APIClient
 import FluentSyntax
+import JobManagement
+import JobsCore
 import QueryExecution
 import SQLShell
 import WireFormat
@@ -40,7 +43,19 @@ extension CheckCommand {
                 )
             }
         }
+        self.checkMemory(forViews: rows.count { $0[1] == "materialized view" && $0[2] == "created" }, console)
         return rows.contains { $0[2] == "refused" } ? .refused : .done
+    }
+
+    private func checkMemory(forViews count: Int, _ console: Console) {
+        guard count > 0, let loads = try? ServerOptions(self.address).reply(.get, "/v1/load", as: LoadDocument.self).0
+        else { return }
+        let spare = loads.nodes.compactMap { $0.load.memory?.spareWorkers }
+        guard !spare.isEmpty, case let total = spare.reduce(0, +), total < count else { return }
+        console.note(
+            "warning: the nodes have free memory for \(total) of the \(count) new materialized views, so the others may "
+                + "have to wait; drop views, cancel jobs, or start the nodes with more --memory"
+        )
     }
 
     private static let changeFields = ["name", "kind", "outcome", "reason"]

@@ -3,6 +3,7 @@ import ArgumentParser
 import ClusterService
 import ControlAPI
 import CoreTypes
+import FluentSyntax
 import JobManagement
 import JobsCore
 
@@ -38,7 +39,7 @@ struct NodesCommand: ToolCommand {
             guard !self.memory else {
                 return switch self.options.ask(.get, "/v1/load", as: LoadDocument.self, console) {
                 case .failure(let problem): .init(problem)
-                case .success(let loads): .init(self.options.json ? nil : MarkedText(Self.holders(loads)))
+                case .success(let loads): .init(self.options.json ? nil : MarkedText(self.holders(loads)))
                 }
             }
             return switch self.options.ask(.get, "/v1/nodes", as: NodeStatus.self, console) {
@@ -48,12 +49,19 @@ struct NodesCommand: ToolCommand {
         }
     }
 
-    private static func holders(_ loads: LoadDocument) -> String {
+    private func holders(_ loads: LoadDocument) -> String {
+        let jobs = (try? self.options.reply(.get, "/v1/jobs", as: [JobDocument].self).0) ?? []
+        let names = Dictionary(
+            jobs.compactMap { job in job.view.map { (job.id, "\($0.escapingControls()) (\(job.id))") } }
+        ) { $1 }
         let rows = loads.nodes.flatMap { node -> [[String]] in
             guard let memory = node.load.memory else { return [] }
             let total = NodeMemory.Holder(name: "total", usedBytes: memory.usedBytes, shareBytes: memory.budgetBytes)
             return ([total] + memory.holders).map {
-                [String(node.node), $0.name, Quantity.memory($0.usedBytes), $0.shareBytes.map(Quantity.memory) ?? "-"]
+                [
+                    String(node.node), names[$0.name] ?? $0.name, Quantity.memory($0.usedBytes),
+                    $0.shareBytes.map(Quantity.memory) ?? "-",
+                ]
             }
         }
         return TextTable.text([["NODE", "HOLDER", "USED", "LIMIT"]] + rows)

@@ -222,7 +222,7 @@ struct JobRoutes {
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
         let start = ContinuousClock.now
-        let found = try await review(program)
+        var found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         if program.isSQL {
             let hasTimedOut = ContinuousClock.now - start >= ProgramReviews.evaluationLimit
@@ -232,6 +232,7 @@ struct JobRoutes {
         guard program.savepoint.isEmpty || found.definesStream else {
             throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }
+        found.warnings += try await self.reviews.viewWarnings(about: program)
         return Candidate(program: program, review: found)
     }
 

@@ -1,10 +1,12 @@
 internal import APIClient
 import ClusterService
+import Credentials
 import Hummingbird
 internal import JobManagement
 import JobsCore
 internal import NodeRuntime
 import ProgramRuntime
+internal import QueryExecution
 
 /// The routes that provide the dashboard with programs and metrics.
 ///
@@ -19,11 +21,15 @@ struct MetricRoutes {
 
     private struct History: Encodable { let series: [MetricSeries] }
 
-    func add(to router: Router<some RequestContext>) {
+    func add(to router: Router<ControlContext>) {
         router.get("/v1/jobs/:id/program") { _, context in
             let job = try await self.job(try context.parameters.require("id"))
             let hasStream = self.runtime.definesStream(job.program)
-            return try Response.json(ProgramDocument(job.program.withoutSecretsInSource, hasStream: hasStream))
+            var program = job.program.withoutSecretsInSource
+            if context.caller.grant?.role.includes(.admin) == false {
+                program.source = SubmittedSource.withoutCredentials(program.source, isSQL: program.isSQL)
+            }
+            return try Response.json(ProgramDocument(program, hasStream: hasStream))
         }
         router.get("/v1/jobs/:id/history") { _, context in
             let job = try await self.job(try context.parameters.require("id"))

@@ -9,6 +9,16 @@ import ProgramRuntime
 internal import QueryExecution
 
 extension ProgramReviews {
+    /// Returns the warnings about the materialized views that have been copied into a program.
+    func viewWarnings(about program: JobSubmission) async throws -> [String] {
+        try await self.onThread {
+            let pinned = PinnedObjects(in: program.source)
+            guard !pinned.catalog.materializedViews.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
+            let connectors = self.runtime.connectors(program.runParameters)
+            return SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors).map { [$0] } ?? []
+        }
+    }
+
     /// Returns the source of a program with copies of the stored objects that it uses.
     ///
     /// A source that already has copies, such as one from a backup, keeps them.

@@ -132,7 +132,7 @@ extension Expression {
 
     /// The conjuncts of a condition, after pushing negations inwards and factoring out terms common to all branches of
     /// an `OR`.
-    var simplifiedConjuncts: [Expression] {
+    package var simplifiedConjuncts: [Expression] {
         self.conjuncts.flatMap { conjunct -> [Expression] in
             switch conjunct.kind {
             case .not: conjunct.arguments[0].negatedConjuncts ?? [conjunct]

@@ -59,6 +59,13 @@ package struct CapturePlanner {
         return new != old
     }
 
+    /// Gives the capture's current generation the present options of its readers, and starts no snapshot.
+    package func revise(in catalog: inout CatalogState) {
+        guard let current = catalog[self.key]?.current, current.snapshotCause == nil, let kept = self.revised(current)
+        else { return }
+        catalog[self.key]?.current = kept
+    }
+
     private func next(
         after old: StoredObject?,
         _ trouble: Trouble?,
@@ -114,7 +121,7 @@ package struct CapturePlanner {
         // A change waits for the checkpoint of the capture, and then for that of the view.
         let freshness = max((self.readers.map(\.options.freshnessMilliseconds).min() ?? 0) / 2, Self.freshnessMinimum)
         (generation.capture, generation.options.freshnessMilliseconds) = (use, freshness)
-        generation.script = self.script(use, freshness)
+        generation.setScript(self.script(use, freshness))
     }
 }
 

@@ -45,6 +45,24 @@ package struct CaptureUse: Hashable, Sendable {
 
     package init(name: String, parts: [CapturedRows]) { (self.name, self.parts) = (name, parts) }
 
+    /// Returns a text without the digests of credentials that an earlier release put in the names of captures.
+    ///
+    /// They have eight digits, whereas random names have 16. The name of a slot lacks the start of the prefix.
+    package static func hidingDigests(in text: [UInt8]) -> [UInt8] {
+        let (mark, length) = (Array(Self.prefix.utf8.suffix(7)), 8)
+        var (result, rest) = (text, text[...])
+        while let found = rest.firstRange(of: mark) {
+            rest = rest[found.upperBound...]
+            let digits = rest.prefix(length + 1).prefix(while: "0123456789abcdef".utf8.contains)
+            if digits.count == length { for index in digits.indices { result[index] = UInt8(ascii: "x") } }
+        }
+        return result
+    }
+
+    package static func hidingDigests(in text: String) -> String {
+        String(decoding: Self.hidingDigests(in: Array(text.utf8)), as: UTF8.self)
+    }
+
     func serves(_ needs: [CapturedRows]) -> Bool {
         needs.allSatisfy { need in self.parts.contains { $0.serves(need) } }
     }

@@ -60,6 +60,25 @@ extension Generation {
         set { self.notes["requested"] = newValue ? "" : nil }
     }
 
+    /// The comment that makes the script differ, and its job restart, each time that a secret has changed an address.
+    private var addressComment: String? { self.notes["addresses"].map { "\n-- weir:addresses \($0)\n" } }
+
+    /// Sets the script, and adds that comment to it.
+    mutating func setScript(_ script: String) {
+        guard let comment = self.addressComment else { return self.script = script }
+        var bytes = Array(script.utf8)
+        bytes.insert(contentsOf: comment.utf8, at: PinnedObjects(in: bytes).programLength)
+        self.script = String(decoding: bytes, as: UTF8.self)
+    }
+
+    fileprivate mutating func restart(ifUsing secret: String) {
+        guard self.isStreaming, PinnedObjects(in: Array(self.script.utf8)).secrets.contains(secret) else { return }
+        let plain = self.addressComment.map { self.script.replacing($0, with: "") } ?? self.script
+        let count = self.notes["addresses"].flatMap { Int($0) } ?? 0
+        (self.notes["addresses"], self.isRevised) = ("\(count &+ 1)", true)
+        self.setScript(plain)
+    }
+
     fileprivate mutating func adopt(_ other: Generation) {
         if self.script != other.script || self.options.parallelism != other.options.parallelism {
             self.isRevised = true
@@ -82,8 +101,23 @@ extension CatalogState {
                 own?.replacement?.id == old?.replacement?.id, own?.current?.script == old?.current?.script
             else { throw Self.outdated }
         }
+        // Statements that run at the same time must not create a capture each.
+        if self.version != base.version, case let known = Set(base.captureNames),
+            !known.isSuperset(of: future.captureNames), !known.isSuperset(of: self.captureNames)
+        {
+            throw Self.outdated
+        }
         if self[root] == nil { try self.checkLimits(root, bytes: 0, limit: 0) }
         for step in deployment.steps { self.perform(step, isRoot: step.key == root) }
+    }
+
+    /// Restarts the streaming views and the captures that use a secret from their checkpoints.
+    package mutating func restartViews(using secret: String) {
+        for var view in self.materializedViews {
+            view.current?.restart(ifUsing: secret)
+            view.pending?.restart(ifUsing: secret)
+            if view != self[view.key] { self[view.key] = view }
+        }
     }
 
     /// Performs a step as if its generation had been built at once.

@@ -10,6 +10,9 @@ struct ClockUse {
     /// Whether such a value is compared, so that a row may stay in a result that it should have left.
     private(set) var isCompared = false
 
+    /// Whether any value is random or depends on the current time, apart from those comparisons.
+    private(set) var isVolatile = false
+
     private let followsClock: Bool
     private var columns: Set<Int> = []
     private var seen: Set<Int> = []
@@ -34,7 +37,7 @@ struct ClockUse {
         var (values, defined) = (plan.expressions, plan.expressions.map { Optional($0) })
         switch plan.operation {
         case .filter, .join:
-            (values, defined) = (values.flatMap(\.conjuncts).filter { !self.isFollowed($0) }, [])
+            (values, defined) = (values.flatMap(\.simplifiedConjuncts).filter { !self.isFollowed($0) }, [])
         case .shared(let shared):
             if self.seen.insert(shared.id).inserted { self.examine(shared.plan) }
             defined = shared.plan.columns.map(\.expression)
@@ -50,6 +53,7 @@ struct ClockUse {
         default: defined = []
         }
         self.isRead = self.isRead || values.contains(where: \.readsClock)
+        self.isVolatile = self.isVolatile || values.contains(where: \.isVolatile)
         self.isCompared =
             self.isCompared
             || values.contains { value in

@@ -186,6 +186,7 @@ struct PlannedStreamQuery: PlannedStream {
 
     private var clockUse: ClockUse { ClockUse(self.draft.outputs[0].plan, followsClock: self.followsClock) }
     var readsClock: Bool { self.clockUse.isRead }
+    var isVolatile: Bool { self.clockUse.isVolatile }
 
     var clockWarning: String? {
         let steps = self.lowered.query.stages.flatMap(\.edges).flatMap(\.steps)

@@ -82,11 +82,13 @@ extension StatementComponent {
     /// The caller that connectors see while the statements run.
     var caller: ConnectorCaller {
         let (observer, cancellation) = (self.session.observer, self.cancellation)
-        return ConnectorCaller(
+        var caller = ConnectorCaller(
             outputID: self.options.cluster?.options.outputID,
             warn: { observer.log(.warning, $0) },
             isCancelled: { cancellation.isCancelled }
         )
+        if self.session.server?.dryRun != nil { caller.outageLimit = DryRun.outageLimit }
+        return caller
     }
 
     /// Runs `body` so that connectors, planning and constant expressions see the cancellation.

@@ -39,13 +39,17 @@ struct DefinitionBuilder: StatementComponent {
         try self.server.views.checkCanChangeCatalog()
         switch statement.kind {
         case .stored(.createSecret(let creation, let value)):
-            try self.server.store.update { state throws(QueryError) in
-                let old = state.secret(named: creation.name.key)
+            var change: AddressChange?
+            let stored = try self.server.store.update { state throws(QueryError) in
+                let (base, old) = (state, state.secret(named: creation.name.key))
                 try state.createSecret(creation.name.key, value: value, creation.mode)
                 let outcome: DryRun.Outcome =
                     old == nil ? .created : old == state.secret(named: creation.name.key) ? .unchanged : .altered
                 self.server.dryRun?.record(outcome, of: creation.name.key, kind: "secret")
+                change = AddressChange(of: ObjectKey(.secret, creation.name.key), from: base, to: state, self)
+                try change?.apply(to: &state)
             }
+            try change?.finish(in: stored)
         case .createSchema(let name, let isOptional):
             if isOptional, CatalogEnvironment.isDefault(name.key) { return }
             try StoredCommandRunner.checkIsOwn(schema: name)

@@ -2,7 +2,6 @@ internal import CatalogCore
 internal import Columns
 internal import CoreTypes
 internal import JobsCore
-internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
@@ -51,7 +50,7 @@ struct GenerationBuilder: StatementComponent {
         let own = try self.candidateWithOwnSlots()
         guard self.supportsRules, own.generation.isStreaming,
             let rules = ViewJob(script: Array(own.generation.script.utf8))?.rules,
-            CaptureChoice(for: own.generation.script, in: self.scope.catalog, self.streamFormats) != nil
+            self.capture(for: own.generation.script, asksDatabase: false) != nil
         else { return own }
         do {
             let shared = try self.candidate(with: rules.union(.readsCapture))
@@ -61,6 +60,16 @@ struct GenerationBuilder: StatementComponent {
             guard error.code == "unsupported" else { throw error }
             return own
         }
+    }
+
+    private func capture(for script: String, asksDatabase: Bool) -> CaptureChoice? {
+        CaptureChoice(
+            for: script,
+            of: self.view.key,
+            in: self.scope.catalog,
+            self.streamFormats,
+            asksDatabase: asksDatabase
+        )
     }
 
     private func candidateWithOwnSlots() throws(QueryError) -> Candidate {
@@ -88,21 +97,48 @@ struct GenerationBuilder: StatementComponent {
     ///
     /// A view of an earlier release that has dead letters continues to write them to the folder of its table.
     func candidate(with rules: ViewJob.Rules, sharesDeadLetters: Bool = false) throws(QueryError) -> Candidate {
+        let (job, options) = try self.options()
+        let expansion = ViewExpansion(request: self.request, catalog: self.scope.catalog)
+        let expands = !job.isBatch && rules.contains(.followsViews) && !options.allowsSkew
+        var expanded = expands ? try expansion.views(below: self.view, keeping: []) : []
+        var candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)
+        guard candidate.plan.meaning.isVolatile else { return candidate }
+        // A second evaluation of these views would not give the values that they have stored.
+        var kept: [StoredObject] = []
+        for view in expanded {
+            guard let script = self.scope.catalog[view.key]?.current?.script else { continue }
+            if try self.plan(script).stream?.isVolatile == true { kept.append(view) }
+        }
+        guard let first = kept.first else { return candidate }
+        expanded = try expansion.views(below: self.view, keeping: Set(kept.map(\.key)))
+        candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)
+        candidate.warnings.append(
+            "the view can see a change in '\(first.name)' and in its other inputs at different times, because it cannot "
+                + "recompute values such as random() and now(); add WITH (allow_skew = true) to accept that"
+        )
+        return candidate
+    }
+
+    private func candidate(
+        with rules: ViewJob.Rules,
+        expanding expanded: [StoredObject],
+        sharesDeadLetters: Bool
+    ) throws(QueryError) -> Candidate {
         var (job, options) = try self.options()
         job.rules = job.isBatch ? [] : rules
         try self.checkInputs(job)
         let body =
             String(decoding: self.query.source[self.query.rangeWithHint], as: UTF8.self) + "\n;"
-            + (try self.pinnedLines(expands: job.rules.contains(.followsViews) && !options.allowsSkew))
+            + self.pinnedLines(expanding: expanded)
         job.rules.remove(.ownsDeadLetters)
         if self.supportsRules, !job.isBatch, !sharesDeadLetters, Self.hasDeadLetters(body) {
             job.rules.insert(.ownsDeadLetters)
         }
-        let (head, entropy) = (self.head(job), SystemEntropy())
+        let head = self.head(job)
         var script = head + body
         let capture =
             job.rules.contains(.readsCapture)
-            ? CaptureChoice(for: script, in: self.scope.catalog, self.streamFormats) : nil
+            ? self.capture(for: script, asksDatabase: self.session.server?.dryRun == nil) : nil
         script += capture?.pinnedLines ?? ""
         guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
             let limit = JobSubmission.sourceBytesLimit >> 20
@@ -122,8 +158,7 @@ struct GenerationBuilder: StatementComponent {
             try self.streamFormats.transactionLog(of: input.reference)
         }
         definition.traits?.isDerived = !logs.contains(nil) && plan.stream?.clockWarning == nil
-        let id = entropy.next().hexadecimal(digitCount: 16) + entropy.next().hexadecimal(digitCount: 16)
-        var generation = Generation(id: id, script: script, definition: definition)
+        var generation = Generation(id: Generation.randomID(), script: script, definition: definition)
         (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
         generation.isStreaming = plan.stream != nil
         if let parts = plan.stream?.capturedParts, !parts.isEmpty { generation.capture = capture?.use(of: parts) }
@@ -146,11 +181,10 @@ struct GenerationBuilder: StatementComponent {
         return path.isEmpty ? head : head + "SET search_path = \(path.joined(separator: ", "));\n"
     }
 
-    private func pinnedLines(expands: Bool) throws(QueryError) -> String {
+    private func pinnedLines(expanding expanded: [StoredObject]) -> String {
         let (catalog, dependencies) = (self.scope.catalog, self.view.definition.dependencies)
         var keys = dependencies.map(\.key)
-        var substitutes =
-            expands ? try ViewExpansion(request: self.request, catalog: catalog).views(below: self.view) : []
+        var substitutes = expanded
         if dependencies.contains(where: {
             $0.columnCount < catalog[$0.key]?.definition.fields.count ?? 0 && $0.key.namespace == .relation
         }) {
@@ -202,8 +236,13 @@ struct GenerationBuilder: StatementComponent {
             return warnings + ["\(cause); \(periodic), or read \(live)"]
         }
         let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
+        let exception = plan.isRebuiltByRefresh(self.streamFormats) ? "except" : "even"
         warnings += Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted().map {
-            "the view does not follow changes to '\($0)', even with REFRESH; \(periodic), or read \(live)"
+            "the view does not follow changes to '\($0)', \(exception) with REFRESH; \(periodic), or read \(live)"
+        }
+        // The job reports this itself, but a check starts none.
+        if self.session.server?.dryRun != nil, let warning = stream.clockWarning {
+            warnings.append("\(self.view.title) may be wrong: \(warning)")
         }
         guard stream.readsClock, stream.clockWarning == nil else { return warnings }
         return warnings + [

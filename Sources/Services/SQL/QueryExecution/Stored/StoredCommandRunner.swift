@@ -73,12 +73,18 @@ struct StoredCommandRunner: StatementComponent {
         let state = try self.server.store.latest()
         let view = try self.view(name, in: state)
         guard self.server.dryRun == nil else { return }
+        let deployer = Deployer(
+            builder: DefinitionBuilder(resolver: self.resolver, server: self.server),
+            isRefresh: true
+        )
         for ancestor in state.followedViews(of: view) {
+            try deployer.readBoundedTables(of: ancestor, in: state)
             // The view's own warnings include those of its inputs.
             try self.server.views.refresh(ancestor, cancellation: self.cancellation) {
                 if $0.hasPrefix("waiting") { self.notify($0) }
             }
         }
+        try deployer.readBoundedTables(of: view, in: state)
         try self.server.views.refresh(view, cancellation: self.cancellation, warn: self.notify)
     }
 
@@ -150,7 +156,9 @@ struct StoredCommandRunner: StatementComponent {
         _ kind: StoredObject.Kind,
         in state: CatalogState
     ) throws(QueryError) -> StoredObject {
-        guard let object = state[self.key(name, kind, in: state)] else { throw self.unknown(name, kind, in: state) }
+        guard let object = state[self.key(name, kind, in: state)], !object.isCapture else {
+            throw self.unknown(name, kind, in: state)
+        }
         if object.kind == .unreadable { _ = try object.statement() }
         return object
     }
@@ -193,6 +201,10 @@ struct StoredCommandRunner: StatementComponent {
                 // Scripts of any role remove their temporary objects with IF EXISTS before they create them.
                 guard self.server.isAdmin || kind != nil && isOptional && !state.contains(key) else {
                     throw .needsAdmin(to: "change the catalog")
+                }
+                guard state[key]?.isCapture != true else {
+                    let message = "cannot drop '\(key.name)': it is the capture from which views read their database"
+                    throw QueryError("dependent-objects", message, help: "drop those views instead", at: name.range)
                 }
                 if let object = state[key], object.kind != kind, object.kind != .unreadable {
                     let (actual, code) = (object.kind.rawValue, "wrong-object-type")

@@ -123,6 +123,27 @@ package struct SubmittedSource {
         return bytes + PinnedObjects.lines(for: keys, in: catalog, isSQL: self.isSQL).utf8
     }
 
+    /// Returns a warning if a source with copied objects reads a view and another input that have a common origin.
+    package static func skewWarning(
+        about pinned: PinnedObjects,
+        in catalog: CatalogState,
+        connectors: any ConnectorResolver
+    ) -> String? {
+        let formats = StreamFormats(formats: FormatCatalog(connectors: connectors), connectors: connectors)
+        let view = DeepStack.run {
+            InputPaths(
+                of: pinned.catalog.objects.map(\.key),
+                in: catalog,
+                database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) },
+                canExpand: { _ in false }
+            ).obstacle
+        }
+        return view.map {
+            "the job names \($0.title) and another input that follow the same view or database, and can see a transaction "
+                + "in one before the other; if they must agree, combine them in a materialized view, and read only that"
+        }
+    }
+
     private static func key(of call: TableCall) -> ObjectKey {
         .relation(String(call.name.lowercased().trimmingPrefix("public.")))
     }

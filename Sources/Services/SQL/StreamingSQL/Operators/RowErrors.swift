@@ -45,8 +45,14 @@ final class RowErrors: Sendable {
         }
         let entries = stages.flatMap { name, stage in stage.map { (stage: name, hash: $0, entry: $1) } }
         let fatal = entries.filter { !skipping.contains($0.stage) }
-        let shown = (fatal.isEmpty ? entries : fatal).map(\.entry)
-        guard let message = shown.filter({ $0.weight > 0 }).map(\.message).min() else { return nil }
+        let shown = fatal.isEmpty ? entries : fatal
+        let present = shown.filter { $0.entry.weight > 0 }
+        // The retraction of any row may have been merely counted in a stage that has too many errors.
+        let certain = present.filter { stages[$0.stage]?[nil] == nil }.map(\.entry.message).min()
+        let example = present.map(\.entry.message).min().map {
+            "more than \(WithheldRows.rowLimit) rows have had errors, so this example may already be corrected: \($0)"
+        }
+        guard let message = certain ?? example else { return nil }
         var writer = MessageWriter()
         writer.write(entries) { item, writer in
             writer.write(item.stage)
@@ -54,7 +60,7 @@ final class RowErrors: Sendable {
             writer.write(item.entry.weight)
             writer.write(item.entry.message)
         }
-        let count = shown.reduce(0) { $0 &+ $1.weight }
+        let count = shown.reduce(0) { $0 &+ $1.entry.weight }
         return (writer.bytes, count > 1 ? "\(message) (\(count) rows have errors)" : message, !fatal.isEmpty)
     }
 

@@ -28,8 +28,13 @@ final class ViewDriver {
     private var known: (version: UInt64, catalog: CatalogState)?
     private var hasGroup = false
 
-    /// The secrets of each generation, which may be dropped together with its view, but are needed to drop its slots.
-    private var secrets: [String: [String: String]] = [:]
+    /// The recent scripts of each generation with their secrets, the newest last, which are needed to drop its slots.
+    ///
+    /// A secret may be dropped together with its view, and a slot stays at the old address of a table.
+    private var versions: [String: [(script: String, secrets: [String: String])]] = [:]
+
+    /// The number of those scripts, beyond which the second oldest is forgotten.
+    private static let versionLimit = 4
 
     /// The time since which each delayed step has been due.
     private var dueSince: [ViewReconciler.Step: Duration] = [:]
@@ -101,11 +106,16 @@ final class ViewDriver {
         let catalog = try self.store.latest()
         if catalog.version != self.known?.catalog.version {
             // Any node may have become the leader by the time that a generation is retired.
-            if self.secrets.count > 2 * JobCatalog.jobsLimit { self.secrets = [:] }
+            if self.versions.count > 2 * JobCatalog.jobsLimit { self.versions = [:] }
             for generation in catalog.materializedViews.flatMap(\.liveGenerations) where generation.isStreaming {
                 // A capture outlives the statement that drops its secret.
-                self.secrets[generation.id, default: [:]]
-                    .merge(catalog.secretParameters(for: Array(generation.script.utf8))) { $1 }
+                var versions = self.versions[generation.id] ?? []
+                let secrets = (versions.last?.secrets ?? [:]).merging(
+                    catalog.secretParameters(for: Array(generation.script.utf8))
+                ) { $1 }
+                if versions.last?.script == generation.script { versions.removeLast() }
+                if versions.count == Self.versionLimit { versions.remove(at: 1) }
+                self.versions[generation.id] = versions + [(generation.script, secrets)]
             }
         }
         self.known = (version, catalog)
@@ -273,10 +283,9 @@ final class ViewDriver {
     }
 
     private func release(_ job: GenerationJob, _ program: JobSubmission, _ catalog: CatalogState) {
-        let parameters = catalog.secretParameters(for: program.source).merging(self.secrets[job.generation] ?? [:]) {
-            current,
-            _ in current
-        }
+        let versions = self.versions[job.generation] ?? []
+        let parameters = (versions.last?.secrets ?? [:]).merging(catalog.secretParameters(for: program.source)) { $1 }
+        let earlier = versions.filter { $0.secrets != parameters || !$0.script.utf8.elementsEqual(program.source) }
         self.releases.start(job.id) { [link, log, connectors] attempt in
             do {
                 // Only a batch job finishes, and it reserves nothing.
@@ -295,13 +304,22 @@ final class ViewDriver {
                 }
                 if attempt < Self.releaseAttemptLimit { throw error }
             }
+            // An earlier address is often gone for good, so it is tried only once.
+            for (script, secrets) in earlier {
+                do {
+                    try QuerySession.releaseSources(
+                        of: Array(script.utf8),
+                        owner: job.generation,
+                        parameters: secrets,
+                        connectors: connectors(secrets)
+                    )
+                } catch {
+                    log(
+                        "warning: a slot of \(program.name) may remain at an earlier address: \(error); see weir postgres slots"
+                    )
+                }
+            }
             try link.perform(.view(job.id, .release))
         }
-    }
-}
-
-extension Generation {
-    static func randomID() -> String {
-        (0..<2).map { _ in SystemEntropy().next().hexadecimal(digitCount: 16) }.joined()
     }
 }

@@ -62,8 +62,7 @@ struct FollowedView {
     /// The reason why the newest checkpoint is not served, and the time from which reads fail because of it.
     var problem: (error: QueryError, from: Duration)?
 
-    /// The warnings that concern readers, and the time from which a read checks them again.
-    var health: (warnings: [HealthWarning], checkAt: Duration) = ([], .zero)
+    var health = CheckedHealth()
 
     var isBehind: Bool { self.loadedRound < self.wantedRound }
 
@@ -126,10 +125,16 @@ struct FollowedViews {
             view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
             && view.served?.loss == nil && view.served?.doubt == nil && view.served?.rowError == nil
             && view.health.warnings.isEmpty
-        let end = min(self.contactAt + Self.silenceLimit, view.health.checkAt)
+        let end = min(self.contactAt + Self.silenceLimit, view.health.validUntil)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))
         }
+    }
+
+    mutating func finishCheck(of oid: Int, _ found: [HealthWarning]?, startedAt start: Duration, at now: Duration) {
+        guard var view = self.views[oid] else { return }
+        view.health.finish(found, startedAt: start, at: now)
+        self.store(view, oid)
     }
 
     mutating func remove(_ oid: Int) { self.views.removeValue(forKey: oid)?.gate.state.withLock { $0.open = nil } }

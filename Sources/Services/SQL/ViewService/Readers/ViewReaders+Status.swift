@@ -32,52 +32,68 @@ extension ViewReaders {
         return MemoryTable(name, Self.fields, [ColumnBatch(columns, count: rows.count)], isSystemTable: true)
     }
 
-    /// The interval at which the reads of a view check its job, and the time for which they wait for that check.
-    private static let healthCheck = (interval: Duration.seconds(1), timeout: Duration.milliseconds(200))
-
-    /// The interval after a check that has timed out, so that reads rarely wait for a node that does not respond.
-    private static let retryInterval = Duration.seconds(5)
+    /// The interval at which a read looks for the result of a check that another read has started.
+    private static let checkPollMilliseconds: Int64 = 10
 
     /// Returns the warnings of a followed view that concern its readers.
     func warnings(of view: StoredObject) -> [HealthWarning] {
-        let (clock, now) = (self.follower.clock, self.follower.clock.now)
-        func record(_ warnings: [HealthWarning], for interval: Duration, in state: inout FollowedViews) {
-            state.views[view.oid]?.health = (warnings, now + interval)
-            if let followed = state.views[view.oid] { state.store(followed, view.oid) }
+        guard view.freshness != nil else { return self.warnings(ofBatch: view) }
+        let wakeup = Wakeup()
+        var hasStarted = false
+        while true {
+            let now = self.follower.clock.now
+            let (starts, health) = self.follower.state.withLock { [hasStarted] state in
+                (!hasStarted && state.views[view.oid]?.health.start(at: now) == true, state.views[view.oid]?.health)
+            }
+            if starts {
+                hasStarted = true
+                self.checkHealth(of: view, startedAt: now, wakeup)
+            }
+            guard let health else { return [] }
+            if let found = health.result(at: now, hasStarted: hasStarted) { return found }
+            wakeup.wait(milliseconds: Self.checkPollMilliseconds)
         }
-        let (known, generations, catalog) = self.follower.state.withLock { state in
-            let known = state.views[view.oid]?.health ?? (warnings: [], checkAt: now)
-            if known.checkAt <= now { record(known.warnings, for: Self.retryInterval, in: &state) }
-            return (known, state.generations, state.catalog)
+    }
+
+    private func warnings(ofBatch view: StoredObject) -> [HealthWarning] {
+        let now = self.follower.clock.now
+        let (known, catalog) = self.follower.state.withLock { ($0.generations, $0.catalog) }
+        guard let object = catalog?[view.key] else { return [] }
+        let lag = self.follower.manifests.lag(of: object, in: catalog, known.jobs, known.present)
+        let found =
+            ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed } + [lag].compactMap(\.self)
+        self.follower.state.withLock { state in
+            if state.views[view.oid]?.health.start(at: now) == true {
+                state.finishCheck(of: view.oid, found, startedAt: now, at: now)
+            }
         }
-        guard view.freshness != nil else {
-            guard let object = catalog?[view.key] else { return [] }
-            let own = ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed }
-            let found =
-                own
-                + [self.follower.manifests.lag(of: object, in: catalog, generations.jobs, generations.present)]
-                .compactMap(\.self)
-            self.follower.state.withLock { record(found, for: Self.healthCheck.interval, in: &$0) }
-            return found
-        }
-        guard known.checkAt <= now else { return known.warnings }
-        // No client waits for a worker, whose requests take longer.
-        let deadline = now + (self.follower.servesClients ? Self.healthCheck.timeout : Self.healthCheck.interval * 2)
-        var sample = self.follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, generations.jobs, [])
-        let link = self.follower.link.waiting { clock.now < deadline }
-        do { _ = try self.addHealth(to: &sample, of: view, in: catalog, generations, link) } catch {
-            return known.warnings
-        }
-        guard clock.now < deadline else { return known.warnings }
-        let found = sample.health.warnings.filter { $0.consequence != nil }
-        self.follower.state.withLock { record(found, for: Self.healthCheck.interval, in: &$0) }
         return found
+    }
+
+    /// Asks for the health of a view's job on another thread, so that a late reply still reaches later reads.
+    private func checkHealth(of view: StoredObject, startedAt start: Duration, _ wakeup: Wakeup) {
+        let check: @Sendable () -> Void = { [follower] in
+            let (known, catalog) = follower.state.withLock { ($0.generations, $0.catalog) }
+            var sample = follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, known.jobs, [])
+            let isTimely: @Sendable () -> Bool = { follower.clock.now - start < CheckedHealth.timeout }
+            let reply = try? self.addHealth(
+                to: &sample,
+                of: view,
+                in: catalog,
+                known,
+                follower.link.waiting(while: isTimely)
+            )
+            let found = reply != nil && isTimely() ? sample.health.warnings.filter { $0.consequence != nil } : nil
+            follower.state.withLock { $0.finishCheck(of: view.oid, found, startedAt: start, at: follower.clock.now) }
+            wakeup.signal()
+        }
+        do { try DetachedThread.start(name: "weir-health") { check() } } catch { check() }
     }
 
     /// Shows the warnings of a view that has just been built or refreshed, and makes the next read check them again.
     func reportHealth(of view: StoredObject, _ warn: (String) -> Void) {
         let (catalog, known) = self.follower.state.withLock { state in
-            state.views[view.oid]?.health.checkAt = .zero
+            state.views[view.oid]?.health.invalidate()
             if let followed = state.views[view.oid] { state.store(followed, view.oid) }
             return (state.catalog, state.generations)
         }
@@ -135,14 +151,15 @@ extension ViewReaders {
         let now = SystemWallClock().millisecondsSince1970
         let age = sample.checkpointAt.map { Double(max(0, now - $0)) / 1_000 }
         let text = { (value: String?) in value.map { Scalar.bytes(Array($0.utf8)) } ?? .null }
+        let message = { (value: String?) in text(value.map { CaptureUse.hidingDigests(in: $0) }) }
         let number = { (value: Int64?) in value.map(Scalar.int64) ?? .null }
         return [
             text(view.name), text(sample.state.rawValue), text(sample.job.map(JobName.text)),
             age.map(Scalar.double) ?? .null, number(lag), number(sample.byteCount),
-            text(errors.isEmpty ? view.failure?.message : errors.joined(separator: "; ")),
+            message(errors.isEmpty ? view.failure?.message : errors.joined(separator: "; ")),
             text(generation?.isStreaming == true ? "streaming" : "batch"), number(sample.rowCount),
             text(pending.map(JobName.text)), text(sample.health.status.rawValue),
-            text(warnings.isEmpty ? nil : warnings.joined(separator: "\n")), number(sample.lateRecords),
+            message(warnings.isEmpty ? nil : warnings.joined(separator: "\n")), number(sample.lateRecords),
         ]
     }
 }

@@ -34,6 +34,12 @@ extension ViewReaders {
                 if let failure = object.failure, failure.generation == generation {
                     throw QueryError("not-ready", "\(subject): \(failure.message)")
                 }
+                // A later statement builds the same definition from newer input.
+                if let pending = object.pending, object.current?.id == view.current?.id, view.current != nil,
+                    pending.definition == own?.definition
+                {
+                    return pending
+                }
                 // A scheduled refresh may already have succeeded the generation.
                 guard let current = object.current,
                     current.id == generation || current.id != view.current?.id && current.definition == own?.definition

@@ -78,7 +78,7 @@ package final class ViewReaders: ViewProvider {
             if let warning, warning.contains(cause.flatMap { found.text.contains($0) ? $0 : nil } ?? found.text) {
                 continue
             }
-            found.notice(about: view).map(warn)
+            if let notice = found.notice(about: view) { warn(CaptureUse.hidingDigests(in: notice)) }
         }
         return served
     }
@@ -193,7 +193,7 @@ package final class ViewReaders: ViewProvider {
             var error = problem
             error.message = "cannot read \(subject): \(problem.message)"
             if problem == .building, let generation = object.current ?? object.pending {
-                error.message += ": " + self.progress(of: generation)
+                error.message += ": " + CaptureUse.hidingDigests(in: self.progress(of: generation))
             }
             throw error
         }
@@ -204,7 +204,7 @@ package final class ViewReaders: ViewProvider {
     private func failure(of view: StoredObject, _ job: GenerationJob?) throws(QueryError) -> String? {
         func failure(of job: GenerationJob?) throws(QueryError) -> String? {
             guard let job, job.state == .failed else { return nil }
-            return try self.cluster { try $0.job(job.id) }?.failure
+            return try self.cluster { try $0.job(job.id) }?.failure.map { CaptureUse.hidingDigests(in: $0) }
         }
         if let own = try failure(of: job) { return own }
         let input = self.follower.state.withLock { state in

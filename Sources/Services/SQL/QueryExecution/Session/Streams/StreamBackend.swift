@@ -31,6 +31,8 @@ package protocol PlannedStream {
     /// Whether rows enter or leave as time passes, and whether any other expression reads the current time.
     var followsClock: Bool { get }
     var readsClock: Bool { get }
+    /// Whether another job would compute other values from the same input.
+    var isVolatile: Bool { get }
     /// A function whose result changes when the passing of time has made rows enter or leave.
     var alarmCount: @Sendable () -> Int64 { get }
     /// The warning for a view that filters by the current time, but does not update its rows as that time passes.

@@ -1,6 +1,8 @@
 package import CatalogCore
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
+internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
@@ -71,5 +73,11 @@ extension CapturedRows {
         guard case .failure(let error) = outcome else { return nil }
         guard error.cause != .transient else { throw error }
         return scope.masking(error).description
+    }
+}
+
+extension Generation {
+    package static func randomID() -> String {
+        (0..<2).map { _ in SystemEntropy().next().hexadecimal(digitCount: 16) }.joined()
     }
 }

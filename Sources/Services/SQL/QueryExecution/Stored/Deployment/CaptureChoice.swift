@@ -1,13 +1,14 @@
 internal import CatalogCore
 internal import Columns
 internal import CoreTypes
+internal import Platform
 internal import SQLBinder
 internal import StreamFormats
 
 /// The capture from which a view can read all of its database tables.
 ///
 /// A table stays in the capture that has it, even if its address changes. Another table joins one that is reached in the
-/// same way. A view whose tables belong to two captures uses neither, because they may follow the same database.
+/// same way, unless one slot cannot serve both, as with a table and its partition. A view reads at most one capture.
 struct CaptureChoice {
     private let name: String
     private let tables: [StoredObject]
@@ -16,36 +17,47 @@ struct CaptureChoice {
     private static let errorOptions = ["on_error", "ignore_errors", "dead_letter"]
 
     /// Returns nil if the script has no such tables, or needs replication slots of its own.
-    init?(for script: String, in catalog: CatalogState, _ formats: StreamFormats) {
-        func connection(of table: StoredObject?) -> String? {
-            guard let reference = try? table.flatMap(catalog.reference),
-                (try? formats.transactionLog(of: reference)) != nil
-            else { return nil }
-            return try? formats.connection(of: reference)
+    ///
+    /// The database is asked which tables can share a slot only if `asksDatabase` is true.
+    init?(
+        for script: String,
+        of view: ObjectKey,
+        in catalog: CatalogState,
+        _ formats: StreamFormats,
+        asksDatabase: Bool
+    ) {
+        func reference(of table: StoredObject?) -> TableReference? {
+            (try? table.flatMap(catalog.reference)).flatMap { (try? formats.transactionLog(of: $0)) == nil ? nil : $0 }
         }
-        self.tables = PinnedObjects(in: Array(script.utf8)).catalog.objects.filter { connection(of: $0) != nil }
-        var (byTable, byConnection): ([String: String], [String: String]) = ([:], [:])
-        for name in catalog.captureNames {
-            for part in catalog.readers(ofCapture: name).flatMap({ $0.generation.capture?.parts ?? [] })
-            where byTable.updateValue(name, forKey: part.table) == nil {
-                if let text = connection(of: catalog[.relation(part.table)]) { byConnection[text] = name }
-            }
+        func connections(of references: [TableReference]) -> Set<String> {
+            Set(references.compactMap { try? formats.connection(of: $0) })
         }
-        let names = Set(
-            self.tables.map { table in
-                let text = connection(of: table) ?? ""
-                let digest = text.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
-                return byTable[table.key.name] ?? byConnection[text] ?? CaptureUse.prefix
-                    + UInt64(digest).hexadecimal(digitCount: 8)
-            }
-        )
+        let tables = PinnedObjects(in: Array(script.utf8)).catalog.objects.filter { reference(of: $0) != nil }
         // Event time needs every version of a row, and a hint can change the table that is read.
-        let needsOwnSlot = self.tables.contains { table in
-            (try? catalog.reference(of: table))?.watermark != nil
-                || table.definition.fields.contains { CellErrors.describes($0) }
+        let needsOwnSlot = tables.contains { table in
+            reference(of: table)?.watermark != nil || table.definition.fields.contains { CellErrors.describes($0) }
         }
-        guard let name = names.first, names.count == 1, !needsOwnSlot, !script.contains("/*+") else { return nil }
-        self.name = name
+        guard !tables.isEmpty, !needsOwnSlot, !script.contains("/*+") else { return nil }
+        let own = catalog[view].flatMap { $0.replacement ?? $0.current }?.capture?.name
+        let candidates = catalog.captureNames.map { name in
+            let stored = Set(
+                catalog.readers(ofCapture: name).flatMap { $0.generation.capture?.parts ?? [] }.map(\.table)
+            )
+            let added = tables.filter { !stored.contains($0.key.name) }
+            return (name: name, stored: stored, added: added, rank: name == own ? -1 : added.count)
+        }
+        let chosen = candidates.sorted { $0.rank < $1.rank }.first { candidate in
+            guard !candidate.added.isEmpty else { return true }
+            let added = candidate.added.compactMap(reference)
+            let present = candidate.stored.compactMap { reference(of: catalog[.relation($0)]) }
+            // If the database cannot be asked, the capture's snapshot reports the cause.
+            return connections(of: added).isSubset(of: connections(of: present))
+                && (!asksDatabase || (try? formats.canShareLog(added, with: present)) != false)
+        }
+        guard chosen != nil || connections(of: tables.compactMap(reference)).count == 1 else { return nil }
+        // Readers see the name, so it must not depend on the credentials.
+        self.name = chosen?.name ?? CaptureUse.prefix + SystemEntropy().next().hexadecimal(digitCount: 16)
+        self.tables = tables
     }
 
     /// The lines by which a script names the capture, with one column for each table that it reads.

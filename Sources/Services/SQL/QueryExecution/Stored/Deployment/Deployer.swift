@@ -6,6 +6,7 @@ internal import JobExecution
 internal import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
+internal import StreamFormats
 
 /// The storing of a definition, and the wait for the views that it builds or restarts.
 struct Deployer: StatementComponent {
@@ -13,18 +14,22 @@ struct Deployer: StatementComponent {
     typealias Bind = (CatalogState) throws(QueryError) -> (key: ObjectKey, bound: DefinitionBuilder.Bound?)
 
     let builder: DefinitionBuilder
+
+    /// Whether `REFRESH` has asked for the rebuild, which then takes no snapshot and repeats no warnings.
+    var isRefresh = false
     var request: StatementRequest { self.builder.request }
     private var server: ServerCatalog { self.builder.server }
 
     /// The number of times that a definition is bound while other statements change its inputs.
-    private static let bindingLimit = 3
+    private static let bindingLimit = 8
 
     /// Stores a definition.
     ///
     /// If `repairs` is true, an unchanged view is rebuilt if it has failed or may be wrong.
     func deploy(repairs: Bool, replaces: Bool, rebuilding: String? = nil, _ bind: Bind) throws(QueryError) {
-        let (deployment, base, state) = try self.store(rebuilding: rebuilding, bind)
+        let (deployment, base, state, change) = try self.store(rebuilding: rebuilding, bind)
         if let dryRun = self.server.dryRun { dryRun.record(deployment, base, state) }
+        try change?.finish(in: state)
         var isStarted = false
         for step in deployment.steps {
             guard let view = state[step.key], view.kind == .materializedView else { continue }
@@ -72,21 +77,30 @@ struct Deployer: StatementComponent {
     private func store(
         rebuilding: String?,
         _ bind: Bind
-    ) throws(QueryError) -> (Deployment, base: CatalogState, CatalogState) {
+    ) throws(QueryError) -> (Deployment, base: CatalogState, CatalogState, AddressChange?) {
         var attempt = 1
         while true {
             let base = try self.server.store.latest()
             do throws(QueryError) {
                 let (key, bound) = try bind(base)
-                guard let bound else { return (Deployment([.init(key, .keep)]), base, base) }
-                let planner = try DeploymentPlanner(bound, in: base, rebuilding: rebuilding, self.builder)
+                guard let bound else { return (Deployment([.init(key, .keep)]), base, base, nil) }
+                let planner = try DeploymentPlanner(
+                    bound,
+                    in: base,
+                    rebuilding: rebuilding,
+                    keepsSnapshot: self.isRefresh,
+                    self.builder
+                )
                 try self.refreshCaptures(for: planner.deployment, in: base)
                 guard !self.cancellation.isCancelled else { throw .cancelled }
+                var change: AddressChange?
                 let state = try self.server.store.update { state throws(QueryError) in
                     try state.apply(planner.deployment, plannedIn: base)
+                    change = AddressChange(of: key, from: base, to: state, self.builder)
+                    try change?.apply(to: &state)
                 }
-                planner.warnings.forEach(self.notify)
-                return (planner.deployment, base, state)
+                if !self.isRefresh { planner.warnings.forEach(self.notify) }
+                return (planner.deployment, base, state, change)
             } catch {
                 guard error == CatalogState.outdated, attempt < Self.bindingLimit else { throw error }
                 attempt += 1
@@ -107,9 +121,41 @@ struct Deployer: StatementComponent {
             guard let new, !base.waitsForCapture(new), let capture = base.capture(of: new),
                 refreshed.insert(capture.key).inserted
             else { continue }
-            try self.server.views.refresh(capture, cancellation: self.cancellation) {
-                if $0.hasPrefix("waiting") { self.notify($0) }
+            do {
+                try self.server.views.refresh(capture, cancellation: self.cancellation) {
+                    if $0.hasPrefix("waiting") { self.notify($0) }
+                }
+            } catch {
+                // Another statement may have dropped the capture's last view.
+                throw error.code == "unknown-table" ? CatalogState.outdated : error
             }
+        }
+    }
+
+    // MARK: REFRESH
+
+    /// Rebuilds a stream that joins views with bounded tables, which it reads only once, and ignores any other view.
+    func readBoundedTables(of view: StoredObject, in state: CatalogState) throws(QueryError) {
+        guard let current = view.current, current.isStreaming, current.definition.traits?.isDerived != true,
+            case let script = Array(current.script.utf8), ViewJob(script: script)?.rules.contains(.followsViews) == true
+        else { return }
+        // Planning contacts the sources, which a view with a stream of its own does not need.
+        let (tables, formats) = (
+            PinnedObjects(in: script).catalog.objects.compactMap { try? state.reference(of: $0) }, self.streamFormats
+        )
+        guard tables.allSatisfy({ formats.hasEnd($0) || (try? formats.transactionLog(of: $0)) != nil }),
+            try PlannedView(
+                current.script,
+                secrets: state,
+                now: self.builder.resolver.draft.nowMicroseconds,
+                like: self.request
+            ).isRebuiltByRefresh(formats)
+        else { return }
+        try self.deploy(repairs: false, replaces: true, rebuilding: "it reads bounded tables") {
+            base throws(QueryError) in
+            guard var object = base[view.key] else { throw CatalogState.outdated }
+            object.definition = object.replacement?.definition ?? object.definition
+            return (view.key, try self.builder.rebind(object, in: base, seeing: object.definition.dependencies))
         }
     }
 

@@ -11,6 +11,7 @@ internal import SQLSyntax
 struct DeploymentPlanner: StatementComponent {
     private let builder: DefinitionBuilder
     private let base: CatalogState
+    private let keepsSnapshot: Bool
     private var future: CatalogState
     private(set) var deployment = Deployment([])
 
@@ -29,9 +30,10 @@ struct DeploymentPlanner: StatementComponent {
         _ bound: DefinitionBuilder.Bound,
         in base: CatalogState,
         rebuilding: String?,
+        keepsSnapshot: Bool,
         _ builder: DefinitionBuilder
     ) throws(QueryError) {
-        (self.builder, self.base, self.future) = (builder, base, base)
+        (self.builder, self.base, self.future, self.keepsSnapshot) = (builder, base, base, keepsSnapshot)
         try base.checkRequirements(of: bound.object)
         guard let old = base[bound.object.key] else {
             var object = bound.object
@@ -145,7 +147,9 @@ struct DeploymentPlanner: StatementComponent {
         }
         var candidate = try builder.candidate()
         candidate.generation.awaited = self.awaited(by: candidate.generation)
-        if rebuilding != nil { candidate.generation.rejectedSnapshot = self.base.capture(of: old.current)?.current?.id }
+        if rebuilding != nil, !self.keepsSnapshot {
+            candidate.generation.rejectedSnapshot = self.base.capture(of: old.current)?.current?.id
+        }
         try self.checkHistory(of: old, candidate, builder, cause: cause)
         if cause == nil { self.warnings = candidate.warnings }
         if case let zones = [old.definition, bound.object.definition].map({ $0.settings["timezone"] ?? "UTC" }),

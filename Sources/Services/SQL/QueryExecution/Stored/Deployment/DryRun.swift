@@ -24,6 +24,8 @@ final class DryRun: Sendable {
         var reason: String
     }
 
+    /// The time for which a check waits for a source that is unavailable.
+    static let outageLimit = Duration.seconds(5)
     static let setting = "dry_run"
     static let columns = ["name", "kind", "outcome", "reason"]
 

@@ -17,6 +17,7 @@ struct PlannedView {
     /// The plan, or nil if the view is a batch view.
     let stream: (any PlannedStream)?
     let meaning: ViewMeaning
+    private let followsViews: Bool
 
     /// The time for which the sources may be asked what they still retain.
     private static let listingTimeout = Duration.seconds(10)
@@ -31,15 +32,27 @@ struct PlannedView {
         let session = QuerySession(options: options, connectors: outer.connectors, observer: outer.observer)
         let text = QueryText(SourceFile(name: "view.sql", bytes: bytes), parameters: options.parameters)
         let run = StatementRun(session, text: text, output: nil, cancellation: request.cancellation)
+        // A check must not wait for an outage on the other thread either.
+        let checker = ConnectorCaller.current.flatMap { $0.outageLimit == nil ? nil : $0 }
         try DeepStack.run {
-            Result { () throws(QueryError) in try run.execute(try text.statements(), combinesWrites: true) }
+            func execute() throws(QueryError) { try run.execute(try text.statements(), combinesWrites: true) }
+            return Result { () throws(QueryError) in if let checker { try checker.run(execute) } else { try execute() }
+            }
         }.get()
         guard let draft = run.progress.viewDraft else {
             let message = "the plan of a materialized view must not depend on the data"
             throw QueryError("unsupported", message, help: run.progress.findings.warning?.help ?? "")
         }
         (self.draft, self.stream) = (draft, run.progress.plannedStream)
+        self.followsViews = text.view?.rules.contains(.followsViews) == true
         self.meaning = try ViewMeaning(draft, stream: self.stream, script: bytes, run.streamFormats)
+    }
+
+    /// Returns whether the plan joins views with bounded tables, and has no stream whose history a rebuild could lose.
+    func isRebuiltByRefresh(_ formats: StreamFormats) -> Bool {
+        let streams = self.draft.inputs.map(\.reference).filter { !formats.hasEnd($0) }
+        return self.followsViews && streams.count < self.draft.inputs.count
+            && streams.allSatisfy { (try? formats.transactionLog(of: $0)) != nil }
     }
 
     /// The files and topics that the plan reads, by the names of their sources.

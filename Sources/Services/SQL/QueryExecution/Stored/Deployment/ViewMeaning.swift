@@ -15,6 +15,9 @@ struct ViewMeaning: Equatable {
     private var parts: [AnyHashable] = []
     private var details: [TypeDetails] = []
 
+    /// Whether a needed value is random or depends on the current time.
+    private(set) var isVolatile = false
+
     init(_ draft: JobDraft, stream: (any PlannedStream)?, script: [UInt8], _ formats: StreamFormats) throws(QueryError)
     {
         let (job, query, pinned) = (ViewJob(script: script), draft.members[0].query, PinnedObjects(in: script))
@@ -25,7 +28,7 @@ struct ViewMeaning: Equatable {
             job?.retain, job?.orderBy, job?.rules.contains(.followsClock), walker.usesZone ? draft.settings.zone : nil,
             stream?.explained.shapes,
         ]
-        self.details = walker.details
+        (self.details, self.isVolatile) = (walker.details, walker.isVolatile)
         guard !walker.isExact else { return }
         let program = script.prefix(pinned.programLength)
         let objects = pinned.catalog.objects.filter {
@@ -53,6 +56,7 @@ private final class PlanDescription {
     /// Whether a value or a function could depend on the time zone.
     var usesZone: Bool { self.hasTimes || !self.isExact }
     private var hasTimes = false
+    private(set) var isVolatile = false
 
     private let draft: JobDraft
     private let pinned: CatalogState
@@ -184,6 +188,7 @@ private final class PlanDescription {
         result.arguments = value.arguments.map(self.normal)
         if value.columnID == nil { self.details.append(value.details) }
         self.note(value.type)
+        if !self.isVolatile, value.isVolatile { self.isVolatile = true }
         // Zero equals its negative, but they give different results.
         if case .double(let number)? = value.literalValue { self.parts.append(number.bitPattern) }
         switch value.kind {

@@ -34,7 +34,7 @@ struct ViewRevision: StatementComponent {
             if restarts { reason = "its job continues from its checkpoint with other options" }
             if !restarts, self.old.isStreaming { new.generation.script = self.old.script }
         }
-        guard (new.generation.capture == nil) == (self.old.capture == nil) else { return nil }
+        guard new.generation.capture?.name == self.old.capture?.name else { return nil }
         let restarts =
             self.old.isStreaming
             && (new.generation.script, new.generation.options.parallelism) != (
