@@ -47,3 +47,31 @@ class DevelopmentRuns(systems.WithSystems):
                 self.weir(command, self.write(name, text))
         self.weir("sim", "d.fl", "--runs", 1)
         self.check_unchanged()
+
+    def test_a_run_with_fixtures_writes_to_other_systems_only_with_permission(self):
+        options = ["--mode", "batch", "--fixture", "input=old.jsonl"]
+        scripts = [FOLLOWED + self.table(system) + "INSERT INTO t FROM input" for system in self.tables if system != "directory"]
+        to_map = "CREATE TABLE t (key INT PRIMARY KEY, v INT) WITH (connector = 'map', name = 't'); INSERT INTO t SELECT id, 1 FROM input"
+        for text in [*scripts, "SET mode = 'stream';" + scripts[0], "SET mode = 'stream';" + FOLLOWED + to_map]:
+            done = self.attempt("sql", text, *options)
+            self.assertNotEqual(done.returncode, 0, text)
+            self.assertIn("--allow-external-writes", done.stderr, text)
+        self.check_unchanged()
+
+        self.attempt("sql", scripts[0], *options, "--allow-external-writes")
+        self.assertEqual(self.rows("topic"), [100])
+
+    def test_a_run_with_fixtures_commits_no_offsets(self):
+        self.attempt("sql", self.table("topic") + "INSERT INTO t VALUES (777)")
+        options = self.tables["topic"] + ", group = 'g', from = 'committed'"
+        text = FOLLOWED + f"SET mode = 'stream'; CREATE TABLE t (id INT) WITH ({options}); FROM t"
+        for _ in range(2):
+            done = self.attempt("sql", text, "--mode", "batch", "--fixture", "input=old.jsonl", "--until-idle", "1s")
+            self.assertIn("777", done.stdout, done.stderr)
+
+    def test_a_filled_topic_keeps_the_order_of_a_file_that_exceeds_a_partition(self):
+        self.write("large.jsonl", "".join(f'{{"id": {n}, "pad": "{"x" * 2000}"}}\n' for n in range(3000)))
+        program = """(define-stream-processor steps :source (kafka-topic "t") :sink (stdout :format 'json) :time :id
+          (process :pad (on-event (lambda (event) (emit (get event :id))))))"""
+        done = self.weir("run", self.write("job.fl", program), *TEST_RUN, "--fill", "t=large.jsonl", "-D", "kafka.check.crcs=true")
+        self.assertEqual(done.stdout.split(), [str(n) for n in range(3000)])

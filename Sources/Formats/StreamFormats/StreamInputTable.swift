@@ -7,7 +7,7 @@ internal import TableFormats
 package import TableKit
 
 /// A table that a streaming query reads.
-package final class StreamInputTable: StreamTable {
+package final class StreamInputTable: StreamTable, VersionedTable {
     package let summary: String
     package let fields: [Field]
     package let streaming: StreamProperties
@@ -147,6 +147,7 @@ package final class StreamInputTable: StreamTable {
 
     /// The present contents of a topic as a table for batch queries, or nil for any other table.
     package var snapshot: (any Table)? { self.listing.map { LogTable(self, $0) } }
+    package var versions: (any Table)? { self.listing.flatMap { VersionTable(LogTable(self, $0), of: self) } }
 
     /// Opens the table whose changes these are, or returns nil if the connector has no such table.
     package func openCurrentRows() throws(QueryError) -> (any Table)? {

@@ -60,21 +60,18 @@ struct StreamOptions {
 
     /// The Flink option names that are aliases of Weir options.
     private static let synonyms = [
-        "value.json.timestamp-format.standard": Self.timestampStandard,
-        "debezium-json.timestamp-format.standard": Self.timestampStandard,
         "value.format": "format", "key.format": "key_format", "key.fields": "key_fields",
         "scan.watermark.idle-timeout": "idle_after", "csv.field-delimiter": "delim",
         "csv.null-literal": "nullstr", "json.ignore-parse-errors": "ignore_errors",
-        "csv.ignore-parse-errors": "ignore_errors", "debezium-json.ignore-parse-errors": "ignore_errors",
-        "value.json.ignore-parse-errors": "ignore_errors",
+        "csv.ignore-parse-errors": "ignore_errors",
         "sink.rolling-policy.rollover-interval": "roll_after",
     ]
 
     /// The Flink options that are ignored, because Weir accepts every variant or chooses the setting itself.
     private static let ignored: Set = [
-        "debezium-json.schema-include", "sink.transactional-id-prefix", "sink.parallelism",
+        "json.schema-include", "sink.transactional-id-prefix", "sink.parallelism",
         "scan.parallelism", "scan.topic-partition-discovery.interval", "sink.buffer-flush.max-rows",
-        "sink.buffer-flush.interval", "key.json.ignore-parse-errors",
+        "sink.buffer-flush.interval", "key.json.ignore-parse-errors", "key.csv.ignore-parse-errors",
         "sink.rolling-policy.check-interval", "sink.shuffle-by-partition.enable",
         // These options only schedule the action of 'sink.partition-commit.policy.kind', which is refused.
         "sink.partition-commit.trigger", "sink.partition-commit.delay", "sink.partition-commit.watermark-time-zone",
@@ -83,22 +80,32 @@ struct StreamOptions {
 
     /// The Flink options that Weir supports only with their default values.
     private static let defaults = [
-        "json.fail-on-missing-field": "false", "value.json.fail-on-missing-field": "false",
+        "json.fail-on-missing-field": "false", "key.json.fail-on-missing-field": "false",
+        "key.json.timestamp-format.standard": "iso-8601",
     ]
+
+    /// Returns Weir's name for an option, to which Flink may add the prefixes `value.` and `debezium-`.
+    static func name(of written: String) -> String {
+        let bare = String(written.trimmingPrefix("value.").trimmingPrefix("debezium-"))
+        guard bare.hasPrefix("json.") || bare.hasPrefix("csv.") else { return Self.synonyms[written] ?? written }
+        let isKnown = bare == Self.timestampStandard || Self.ignored.contains(bare) || Self.defaults[bare] != nil
+        return Self.synonyms[bare] ?? (isKnown ? bare : written)
+    }
 
     init(_ reference: TableReference, among factories: [any ConnectorFactory]) throws(QueryError) {
         let connector = SQLConnector(reference.connector, among: factories)
-        let aliases = Self.synonyms.merging(connector.traits.aliases) { $1 }
         self.connector = connector
         self.table = TableOptions(
             connector: connector.name,
             arguments: reference.paths,
             hasPrimaryKey: !reference.primaryKey.isEmpty
         )
-        for (name, option) in reference.options where !Self.ignored.contains(name) {
-            if let value = Self.defaults[name] {
+        for (name, option) in reference.options {
+            let own = connector.traits.aliases[name] ?? Self.name(of: name)
+            guard !Self.ignored.contains(own), own != Fixture.changesOption else { continue }
+            if let value = Self.defaults[own] {
                 guard option.text?.lowercased() == value else { throw option.invalid(name, expected: "'\(value)'") }
-            } else if self.table.rest.updateValue(option, forKey: aliases[name] ?? name) != nil {
+            } else if self.table.rest.updateValue(option, forKey: own) != nil {
                 let message = "the option \(name) is another name for an option that is already set"
                 throw QueryError("option-value", message, help: "remove one of them", at: option.range)
             }

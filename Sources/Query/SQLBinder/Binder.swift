@@ -76,6 +76,20 @@ final class Binder {
     /// Whether the date `infinity` has caused an error that the enclosing comparisons cannot avoid.
     var hasMisplacedInfinity = false
 
+    /// Whether the statement calls `error`, so that a value without a type must still be evaluated.
+    var raisesErrors = false
+
+    /// The ranges of the expressions whose enclosing expression gives them the result that they have in Flink.
+    var adaptedForFlink: Set<Range<Int>> = []
+
+    /// Whether any table of the session is declared with Flink's options.
+    lazy var hasFlinkTables = self.context.catalog.entries.contains {
+        if case .table(let table, _) = $0 { table.external?.hasFlinkOptions == true } else { false }
+    }
+
+    /// The tables with JSON columns whose type has been inferred.
+    var inferredJSON: Set<ObjectIdentifier> = []
+
     /// The current depth of recursion.
     var depth = 0
     private var sharedDepths: [Int: Int] = [:]

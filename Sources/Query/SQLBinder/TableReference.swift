@@ -23,6 +23,12 @@ package protocol TableResolver {
 
     /// The objects of a cluster's catalog, if the statement can use any.
     var stored: (any StoredObjects)? { get }
+
+    /// Whether the statement is known to run as a batch job, even if it reads unbounded tables.
+    var isBatch: Bool { get }
+
+    /// Returns whether a table is declared as changes, but has been opened as its current rows.
+    func lacksHistory(_ reference: TableReference) -> Bool
 }
 
 extension TableResolver {
@@ -31,6 +37,8 @@ extension TableResolver {
     package var topicConnectors: [String] { [] }
     package var tableConnectors: [String] { [] }
     package var stored: (any StoredObjects)? { nil }
+    package var isBatch: Bool { false }
+    package func lacksHistory(_ reference: TableReference) -> Bool { false }
 }
 
 /// Files or a connector that a statement reads or writes.

@@ -59,3 +59,11 @@ package struct StreamProperties: Hashable, Sendable {
         self.isBounded = isBounded
     }
 }
+
+/// A table whose rows may be the result of changes, which a batch query can still read.
+package protocol VersionedTable: Table {
+    /// All versions of the rows, or nil unless the table has changes, a primary key and a watermark.
+    ///
+    /// An additional last field has the event time at which a version ends, or NULL if it is current.
+    var versions: (any Table)? { get }
+}

@@ -15,7 +15,12 @@ struct LatestRows {
     /// The maximum size of the rows, beyond which the query fails.
     private static let bytesLimit = 512 << 20
     private static let entryBytes = 160
+    private static let versionBytes = 64
 
+    let fields: [Int]
+
+    /// The earlier versions too, if they are wanted in place of the rows.
+    var history: RowHistory?
     private let name: String
     private let types: [SQLType]
     private let keys: [Int]
@@ -26,21 +31,23 @@ struct LatestRows {
     private var takenCount = 0
 
     init(_ table: StreamInputTable, fields: [Int]) {
-        self.name = table.streaming.name
+        (self.name, self.fields) = (table.streaming.name, fields)
         self.types = fields.map { table.fields[$0].type }
-        self.keys = table.layout.primaryKey.compactMap(fields.firstIndex)
+        self.keys = table.streaming.primaryKey.compactMap(fields.firstIndex)
         self.unchanged = table.unchangedValues(in: fields)
     }
 
-    mutating func apply(_ decoded: DecodedChanges, of block: MessageBlock) throws(QueryError) {
-        let batch = decoded.changes.rows
+    /// Applies the changes of some messages, or of the records of a file if the block is nil.
+    mutating func apply(_ changes: ChangeBatch, records: Selection, of block: MessageBlock?) throws(QueryError) {
+        let batch = changes.rows
+        try self.history?.begin(changes, keys: self.keys, records: records) { block?[$0].split ?? 0 }
         let rows = try Column.structures(of: batch.columns, self.types, count: batch.count)
         let (keyColumns, keyTypes) = (batch.selecting(columns: self.keys).columns, self.keys.map { self.types[$0] })
         let keys = self.keys.isEmpty ? rows : try Column.structures(of: keyColumns, keyTypes, count: batch.count)
         defer { extendLifetime((rows, keys)) }
         let placeholders = self.unchanged?.find(in: batch) ?? [:]
         for row in 0..<batch.count {
-            let (key, weight) = (keys.texts.bytes(at: row).array, decoded.changes.weights?.int64s[row] ?? 1)
+            let (key, weight) = (keys.texts.bytes(at: row).array, changes.weights?.int64s[row] ?? 1)
             let position = self.positions[key] ?? self.entries.count
             if position == self.entries.count {
                 self.positions[key] = position
@@ -51,11 +58,14 @@ struct LatestRows {
                 self.entries[position].count += weight
                 continue
             }
-            let (message, old) = (block[Int(decoded.records.rows[row])], self.entries[position])
-            var entry = Entry(count: weight > 0 ? 1 : 0, split: message.split, time: message.timestamp ?? .min)
+            let (message, old) = (block?[Int(records.rows[row])], self.entries[position])
+            var entry = Entry(count: weight > 0 ? 1 : 0, split: message?.split ?? 0, time: message?.timestamp ?? .min)
             // A key moves to another partition when partitions are added, and only timestamps order such changes.
-            guard old.split == entry.split || (old.time, old.split) < (entry.time, entry.split) else { continue }
+            let isLatest = old.split == entry.split || (old.time, old.split) < (entry.time, entry.split)
+            guard isLatest || self.history != nil else { continue }
             if weight > 0 { entry.row = try self.row(rows.texts.bytes(at: row), keeping: placeholders[row], of: old) }
+            self.history?.add(row, row: entry.row, to: position)
+            if self.history != nil { self.byteCount += entry.row.count + Self.versionBytes }
             self.byteCount += entry.row.count - old.row.count
             self.entries[position] = entry
         }
@@ -81,6 +91,7 @@ struct LatestRows {
 
     /// Removes the next rows, and returns an empty batch at the end.
     mutating func take() throws(QueryError) -> ColumnBatch {
+        if let versions = self.history?.take(self.types) { return versions }
         var rows: [Scalar] = []
         while rows.count < ColumnBatch.rowLimit, self.takenCount < self.entries.count {
             guard self.entries[self.takenCount].count >= 0 else {

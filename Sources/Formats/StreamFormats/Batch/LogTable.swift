@@ -5,7 +5,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The messages that a log contains when a batch query starts.
-final class LogTable: Table {
+final class LogTable: ChangeLog {
     /// The ranges, which are listed only once so that all scans of a query read the same messages.
     final class Listing: Sendable {
         fileprivate let source: any LogSource
@@ -24,17 +24,13 @@ final class LogTable: Table {
         }
     }
 
-    private let table: StreamInputTable
+    let table: StreamInputTable
     private let listing: Listing
 
     init(_ table: StreamInputTable, _ listing: Listing) {
         self.table = table
         self.listing = listing
     }
-
-    var summary: String { self.table.summary }
-    var fields: [Field] { self.table.fields }
-    var statistics: TableStatistics { self.table.statistics }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         let ranges = try self.listing.list(warn: self.table.layout.warn)
@@ -48,16 +44,24 @@ final class LogTable: Table {
     }
 
     func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
-        try Reader(self.table, source: self.listing.source, columns: request.columns)
+        guard !self.table.isOrdered else { return LatestRowReader(self, columns: request.columns) }
+        return try Reader(self.table, source: self.listing.source, columns: request.columns)
+    }
+
+    func apply(_ split: TableSplit, to rows: inout LatestRows) throws(QueryError) -> Int64 {
+        let reader = try Reader(self.table, source: self.listing.source, columns: rows.fields)
+        try reader.open(split)
+        while let decoded = try reader.next() {
+            try rows.apply(decoded.changes, records: decoded.records, of: reader.cursor?.block)
+        }
+        return reader.rejectedCount
     }
 
     private final class Reader: TableReader {
         private let table: StreamInputTable
         private let source: any LogSource
-        private let fields: [Int]
         private let decoder: ChangeDecoder
-        private var cursor: LogCursor?
-        private var latest: LatestRows?
+        private(set) var cursor: LogCursor?
         private var rows = ColumnBatch([], count: 0)
         private var records: Selection?
         private(set) var consumedBytes: Int64 = 0
@@ -66,8 +70,7 @@ final class LogTable: Table {
         init(_ table: StreamInputTable, source: any LogSource, columns: [Int]) throws(QueryError) {
             self.table = table
             self.source = source
-            self.fields = columns + table.layout.primaryKey.filter { !columns.contains($0) }
-            self.decoder = try table.makeDecoder(fields: self.fields)
+            self.decoder = try table.makeDecoder(fields: columns)
         }
 
         func open(_ split: TableSplit) throws(QueryError) {
@@ -76,31 +79,23 @@ final class LogTable: Table {
                 guard let start = Int64(words[1]), let end = Int64(words[2]), start < end else { continue }
                 ranges.append(LogRange(String(words[0]), start..<end))
             }
-            (self.cursor, self.latest, self.records) = (nil, nil, nil)
+            (self.cursor, self.records) = (nil, nil)
             let cursor: LogCursor
             do { cursor = try LogCursor(self.source, ranges, warn: self.table.layout.warn) } catch {
                 throw QueryError(error)
             }
             self.cursor = cursor
             self.decoder.begin(cursor.block)
-            guard self.table.isOrdered else { return }
-            var latest = LatestRows(self.table, fields: self.fields)
-            while let decoded = try self.next() { try latest.apply(decoded, of: cursor.block) }
-            self.latest = latest
         }
 
         func advance() throws(QueryError) -> Int {
-            if self.latest != nil {
-                self.rows = try self.latest?.take() ?? self.rows
-            } else {
-                let decoded = try self.next()
-                (self.rows, self.records) = (decoded?.changes.rows ?? ColumnBatch([], count: 0), decoded?.records)
-            }
+            let decoded = try self.next()
+            (self.rows, self.records) = (decoded?.changes.rows ?? ColumnBatch([], count: 0), decoded?.records)
             return self.rows.count
         }
 
         /// Returns the next changes, of which there is at least one.
-        private func next() throws(QueryError) -> DecodedChanges? {
+        func next() throws(QueryError) -> DecodedChanges? {
             while let cursor = self.cursor {
                 guard let decoded = try self.decoder.next() else {
                     do { if try !cursor.advance() { self.cursor = nil } } catch { throw QueryError(error) }
@@ -108,14 +103,7 @@ final class LogTable: Table {
                     self.decoder.begin(cursor.block)
                     continue
                 }
-                if let rejected = decoded.rejected.first(where: { self.table.onError == .fail || $0.isTruncation }) {
-                    throw QueryError(
-                        "invalid-record",
-                        "cannot read \(cursor.place(of: rejected.record)): \(rejected.reason)",
-                        help: rejected.isTruncation || rejected.suggestsOption
-                            ? "" : "set on_error = 'skip' to skip such records"
-                    )
-                }
+                try decoded.check(self.table.onError, place: cursor.place)
                 self.rejectedCount += Int64(decoded.rejected.count)
                 if decoded.changes.count > 0 { return decoded }
             }

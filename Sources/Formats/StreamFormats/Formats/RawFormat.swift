@@ -5,12 +5,13 @@ internal import TableKit
 
 /// The format in which a message is the value of one column: its bytes, or its text for any other type.
 struct RawFormat: MessageFormat {
-    let names = ["raw", "text"]
+    let names = ["raw", "text", BigEndianCodec.name]
     let options: [OptionDeclaration] = []
     let json: TextFormat
 
     func makeCodec(_ context: MessageContext) -> any MessageCodec {
-        RawCodec(json: TextCodec(format: self.json, name: "json", summary: context.summary), part: context.part)
+        guard context.formatName != BigEndianCodec.name else { return BigEndianCodec(part: context.part) }
+        return RawCodec(json: TextCodec(format: self.json, name: "json", summary: context.summary), part: context.part)
     }
 }
 

@@ -161,7 +161,7 @@ package struct FormatCatalog: TableResolver, Sendable {
     }
 
     /// Returns the name of the format that the extension of a path indicates.
-    static func formatName(ofPath path: String) -> String? {
+    package static func formatName(ofPath path: String) -> String? {
         guard let suffix = FileName(path).formatExtension else { return nil }
         return self.formats.first { $0.extensions.contains(suffix) }.map {
             $0.names.contains(suffix) ? suffix : $0.names[0]
@@ -172,7 +172,7 @@ package struct FormatCatalog: TableResolver, Sendable {
     ///
     /// It is taken from the `format` option, from the file extensions, or from the content of the first file, in that
     /// order.
-    private func formatName(of reference: TableReference) throws(QueryError) -> String {
+    package func formatName(of reference: TableReference) throws(QueryError) -> String {
         if let name = reference.format { return name }
         guard reference.isOfFiles else { return "json" }
         var paths = reference.paths

@@ -146,7 +146,10 @@ struct CheckCommand: ToolCommand {
     private func check(queries source: SourceFile, console: Console) -> DiagnosticReport {
         var options = QueryOptions(mode: self.query.mode)
         options.parameters = self.values
-        let report = DiagnosticReport(QueryFile.session(options, console: console).check(source), in: source)
+        let report = DiagnosticReport(
+            QueryFile.session(options, console: console).checkWithoutServer(source),
+            in: source
+        )
         self.show(report, notes: [], console: console)
         return report
     }

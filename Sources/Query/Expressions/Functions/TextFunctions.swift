@@ -93,7 +93,7 @@ enum TextFunctions {
             .text(Self.overlay)
         ),
         ScalarFunction("chr", [.bigint], .text, [.fallible], .text(Self.character)),
-        ScalarFunction("error", [.text], .null, [.fallible], .batch(Self.raise)),
+        ScalarFunction("error", [.text], .null, [.fallible, .acceptsNull], .batch(Self.raise)),
     ]
 
     private static let encodings: [ScalarFunction] = [
@@ -325,9 +325,12 @@ enum TextFunctions {
     }
 
     private static func raise(_ call: FunctionCall) -> Column {
-        let messages = call.arguments[0]
-        if let row = (0..<call.count).first(where: { !messages.isNull($0) }), case .bytes(let text) = messages[row] {
-            call.fail(QueryError("raised", String(decoding: text.prefix(Self.messageBytesLimit), as: UTF8.self)))
+        if call.count > 0 {
+            var message = "error() was called, and its message is NULL"
+            if case .bytes(let text) = call.arguments[0][0] {
+                message = String(decoding: text.prefix(Self.messageBytesLimit), as: UTF8.self)
+            }
+            call.fail(QueryError("raised", message))
         }
         return Column(SQLType.null.storage, repeating: .null, count: call.count)
     }

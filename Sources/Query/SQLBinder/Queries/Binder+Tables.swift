@@ -168,6 +168,7 @@ extension Binder {
                 table = try self.context.resolver.table(complete)
             }
             self.externalTables[reference] = table
+            self.noteInferredJSON(in: table, reference)
             self.context.identifiers.declarations[ObjectIdentifier(table)] = (table, reference)
             if let name = reference.tableName, !reference.primaryKey.isEmpty {
                 self.context.identifiers.primaryKeys[ObjectIdentifier(table)] = (name, reference.primaryKey)

@@ -46,7 +46,10 @@ extension Binder {
         guard tables.contains(where: { self.declaration(of: $0)?.watermark != nil }),
             let versions = try self.versions(of: relation.plan, time.type), versions.ranks == nil
         else {
-            guard isChanging else { return relation.plan }
+            guard isChanging else {
+                for table in tables where self.history(of: table) != nil { self.warnOfMissingVersions(of: table) }
+                return relation.plan
+            }
             throw QueryError(
                 "unsupported",
                 "a temporal join needs a versioned table or a lookup table",
@@ -67,7 +70,7 @@ extension Binder {
             .selecting(relation.plan.columns)
     }
 
-    private func declaration(of table: any Table) -> TableReference? {
+    func declaration(of table: any Table) -> TableReference? {
         self.context.identifiers.identity(of: table) as? TableReference
     }
 
@@ -92,12 +95,17 @@ extension Binder {
             else { return nil }
             let columns = plan.columns.map(\.expression)
             let time = watermark.expression?.replacingColumns { id, _ in columns[id] } ?? columns[watermark.field]
+            if let history = self.history(of: table) { return try self.versions(in: history, plan.columns, time, type) }
+            if self.context.resolver.lacksHistory(declared) { self.warnOfMissingVersions(of: table) }
             let keys = declared.primaryKey.map { columns[$0] }
             return try self.periods(of: plan, .table, keys: keys, order: [SortKey(time)], type)
         case .window(let window):
             guard window.calls.map(\.call.function) == ["row_number"], let first = window.order.first,
                 first.isDescending, [.timestamp, .timestamptz].contains(first.expression.type)
             else { return nil }
+            for table in Self.tables(in: plan) where self.history(of: table) != nil {
+                self.warnOfMissingVersions(of: table)
+            }
             var versions = try self.periods(of: plan.input, .view, keys: window.partition, order: window.order, type)
             versions.plan = versions.plan.adding(plan.addedColumns[0], .literal(.int64(1), .bigint))
             versions.ranks = [plan.addedColumns[0].id]
@@ -130,6 +138,34 @@ extension Binder {
         }
     }
 
+    /// Returns the versions of a table whose own scan has only the last row of each key.
+    private func history(of table: any Table) -> (any Table)? {
+        table is any StreamTable && !self.context.resolver.isBatch ? nil : (table as? any VersionedTable)?.versions
+    }
+
+    private func versions(
+        in history: any Table,
+        _ columns: [PlanColumn],
+        _ time: Expression,
+        _ type: SQLType
+    ) throws(QueryError) -> Versions {
+        let (start, end) = (self.makeColumn("valid_from", type), self.makeColumn("valid_to", type))
+        let stored = self.makeColumn("replaced_at", time.type)
+        let ends = [try self.converted(stored.expression, to: type, at: nil), .literal(Self.endOfTime, type)]
+        let plan = LogicalPlan(.scan(history, fields: Array(history.fields.indices)), columns: columns + [stored])
+            .adding(start, try self.converted(time, to: type, at: nil))
+            .adding(end, Expression(.coalesce, ends, type: type))
+        return Versions(plan: plan, start: start, end: end)
+    }
+
+    private func warnOfMissingVersions(of table: any Table) {
+        let name = self.declaration(of: table)?.tableName ?? table.summary
+        let message = "the temporal join sees only the current rows of '\(name)', so earlier times find no version"
+        self.warn(QueryError("missing-versions", message, help: "join the table itself in a stream"))
+    }
+
+    private static let endOfTime = Scalar.int64(1 << 62)
+
     /// Adds the period of each row, which ends at the time of the next row of its key.
     ///
     /// The window also keeps filters from removing versions, which would extend the periods of earlier ones.
@@ -142,7 +178,7 @@ extension Binder {
     ) throws(QueryError) -> Versions {
         let (start, end) = (self.makeColumn("valid_from", type), self.makeColumn("valid_to", type))
         let input = rows.adding(start, try self.converted(order[0].expression, to: type, at: nil))
-        let arguments: [Expression] = [start.expression, .literal(.int64(1), .bigint), .literal(.int64(1 << 62), type)]
+        let arguments: [Expression] = [start.expression, .literal(.int64(1), .bigint), .literal(Self.endOfTime, type)]
         let window = WindowSpecification(
             partition: keys,
             order: [SortKey(start.expression, isDescending: true, areNullsFirst: false)] + order.dropFirst(),

@@ -76,6 +76,7 @@ extension Binder {
         if let function = self.context.catalog.functions[name.key] {
             return try self.call(function, arguments, scope, at: range)
         }
+        self.compareWithFlink(name.key, arguments, syntax)
         if let result = try self.rowListCall(name.key, arguments, syntax, scope) { return result }
         if name.key == "pg_typeof", arguments.count == 1 {
             return .literal(.text(arguments[0].type.postgresName), .text)
@@ -98,6 +99,7 @@ extension Binder {
             return try self.choice(name.key, arguments, from: first, at: range)
         }
         self.checkRounding(name.key, arguments)
+        if name.key == "error" { self.raisesErrors = true }
         if let result = try self.dialectCall(name.key, arguments, at: range) { return result }
         do {
             return try .makeCall(name.key, arguments, at: range)
@@ -256,6 +258,7 @@ extension Binder {
         } else if !self.isCountOfRows(call, syntax) {
             for operand in syntax.operands { arguments.append(try self.clauseExpression(operand, scope)) }
         }
+        self.compareWithFlink(name, arguments, syntax)
         if name.hasPrefix("json") || name == "string_agg" { arguments = try arguments.map(self.aliasName) }
         if name.hasPrefix("json") { arguments = try arguments.map(self.jsonOperand) }
         if ["sum", "avg", "string_agg"].contains(name) {

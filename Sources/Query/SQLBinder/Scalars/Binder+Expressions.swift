@@ -54,6 +54,7 @@ extension Binder {
         defer { self.depth -= 1 }
         let (firstID, attachmentCount) = (self.context.identifiers.names.count, scope.attachments.count)
         if let key = try self.groupedSubquery(syntax, scope) { return key }
+        self.noteFlinkAdaptations(in: syntax)
         var result: Expression
         switch syntax.kind {
         case .null, .boolean, .number, .string, .parameter: result = try self.literal(syntax)
@@ -195,6 +196,7 @@ extension Binder {
             return try self.between(values, isSymmetric: isSymmetric, at: range, scope)
         case .conditional(let hasSubject): return try self.conditional(operands, hasSubject: hasSubject, syntax, scope)
         case .cast(let type, let isLenient):
+            self.compareWithFlink(casting: operands[0], to: type, syntax)
             if let cast = try self.systemCast(operands[0], to: type, isLenient: isLenient, syntax, scope) {
                 return cast
             }

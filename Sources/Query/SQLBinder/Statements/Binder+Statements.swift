@@ -12,6 +12,7 @@ extension BindingContext {
             return try TimeContext.current.at(self.nowMicroseconds).apply { () throws(QueryError) in
                 let binder = Binder(self, source: statement.source)
                 let bound = binder.withNarrowTypes(try binder.statement(statement))
+                if let query = bound.query { binder.warnOfQuotedText(in: query.plan) }
                 let marked = binder.nested.hasOuterJoin ? binder.nested.rowTables : []
                 guard !marked.isEmpty || binder.nested.storesSampledShapes else { return bound }
                 // `FROM` is bound before it is known which tables need a marker column or a complete sample.
@@ -100,7 +101,10 @@ extension Binder {
     /// As in PostgreSQL, a result column of untyped NULLs gets the type `TEXT`.
     private func result(_ syntax: QuerySyntax) throws(QueryError) -> BoundQuery {
         let query = try self.query(syntax, outer: nil)
-        let values = query.plan.columns.map { $0.type == .null ? .literal(.null, .text) : $0.expression }
+        let values = try query.plan.columns.map { column throws(QueryError) -> Expression in
+            guard column.type == .null else { return column.expression }
+            return self.raisesErrors ? try .makeCast(column.expression, to: .text) : .literal(.null, .text)
+        }
         return self.withNestedTypes(BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names))
     }
 
@@ -215,6 +219,7 @@ extension Binder {
         // Drop the source ranges, because the table reference outlives the SQL text.
         reference.options = reference.options.mapValues { TableOption($0.value) }
         table.external = reference
+        self.compareRawFormatsWithFlink(table, syntax)
         try TimeContext.inDefinition { () throws(QueryError) in try self.addStreamClauses(syntax, to: &table) }
         return .createTable(table, contents: nil)
     }

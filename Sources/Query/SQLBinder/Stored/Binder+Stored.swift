@@ -217,6 +217,12 @@ extension BindingContext {
         try Binder(self, source: []).storedTarget(name, isWritten: isWritten)
     }
 
+    /// Returns a table with those options whose parameters and secrets have values.
+    package func reference(withKnown options: [OptionSyntax]) throws(QueryError) -> TableReference {
+        let known = options.filter { (try? self.values(of: [$0])) != nil }
+        return try Binder(self, source: []).reference(paths: [], format: nil, known)
+    }
+
     /// Returns the values of options.
     package func values(of options: [OptionSyntax]) throws(QueryError) -> [String: TableOption] {
         try Binder(self, source: []).reference(paths: [""], format: "", options).options

@@ -15,6 +15,14 @@ package protocol CatalogStore: Sendable {
     func update(_ change: (inout CatalogState) throws(QueryError) -> Void) throws(QueryError) -> CatalogState
 }
 
+/// An object that successive states share, so that a change copies one reference for each other object.
+private final class SharedObject: Sendable {
+    let object: StoredObject
+    let awaited: [String]?
+
+    init(_ object: StoredObject) { (self.object, self.awaited) = (object, object.pending?.awaited) }
+}
+
 /// The stored objects and secrets of a cluster at one moment.
 package struct CatalogState: Sendable {
     /// The first OID that PostgreSQL gives to an object of a user.
@@ -23,7 +31,7 @@ package struct CatalogState: Sendable {
     /// A number that changes with every transaction.
     package var version: UInt64 = 0
     var nextOID = Self.firstOID
-    private var byNamespace: [ObjectKey.Namespace: [String: StoredObject]] = [:]
+    private var byNamespace: [ObjectKey.Namespace: [String: SharedObject]] = [:]
     var secrets: [String: String] = [:]
 
     /// The keys whose rows must be written.
@@ -32,14 +40,14 @@ package struct CatalogState: Sendable {
     package init() {}
 
     package internal(set) subscript(key: ObjectKey) -> StoredObject? {
-        get { self.byNamespace[key.namespace]?[key.name] }
+        get { self.byNamespace[key.namespace]?[key.name]?.object }
         set {
-            self.byNamespace[key.namespace, default: [:]][key.name] = newValue
+            self.byNamespace[key.namespace, default: [:]][key.name] = newValue.map(SharedObject.init)
             self.changed.insert(key)
         }
     }
 
-    var unordered: some Sequence<StoredObject> { self.byNamespace.values.lazy.flatMap(\.values) }
+    var unordered: some Sequence<StoredObject> { self.byNamespace.values.lazy.flatMap(\.values).map(\.object) }
     var count: Int { self.byNamespace.values.reduce(self.secrets.count) { $0 + $1.count } }
 
     /// The objects that statements have created.
@@ -49,12 +57,13 @@ package struct CatalogState: Sendable {
     package var hasFunctions: Bool { self.byNamespace[.function]?.isEmpty == false }
 
     package var materializedViews: [StoredObject] {
-        self.unordered.filter { $0.kind == .materializedView }.sorted { $0.key < $1.key }
+        (self.byNamespace[.relation] ?? [:]).filter { $1.object.kind == .materializedView }.sorted { $0.key < $1.key }
+            .map { $1.object }
     }
 
     package func names(in namespace: ObjectKey.Namespace) -> [String] {
         namespace == .secret
-            ? self.secretNames : self.byNamespace[namespace]?.filter { !$1.isCapture }.keys.sorted() ?? []
+            ? self.secretNames : self.byNamespace[namespace]?.filter { !$1.object.isCapture }.keys.sorted() ?? []
     }
 
     package func contains(_ key: ObjectKey) -> Bool {
@@ -123,8 +132,8 @@ extension CatalogState {
         guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
-        for other in self.materializedViews where other.pending?.awaited.contains(generation) == true {
-            self[other.key]?.pending?.awaited.removeAll { $0 == generation }
+        for (name, other) in self.byNamespace[.relation] ?? [:] where other.awaited?.contains(generation) == true {
+            self[.relation(name)]?.pending?.awaited.removeAll { $0 == generation }
         }
         return true
     }

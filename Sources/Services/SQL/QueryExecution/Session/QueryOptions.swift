@@ -48,6 +48,9 @@ package struct QueryOptions: Sendable {
     /// The files that replace the sources of the tables with these lower-case names.
     package var fixtures: [String: String] = [:]
 
+    /// The declarations that stand in for other systems, if definitions are checked without contacting them.
+    var offline: OfflineTables?
+
     /// The value of `now()` in microseconds if it is fixed, so that two plans can be compared.
     var nowMicroseconds: Int64?
 

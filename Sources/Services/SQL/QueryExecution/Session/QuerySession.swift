@@ -26,6 +26,7 @@ package final class QuerySession {
 
     /// The secrets that a file of definitions has created without a server, by the names of their parameters.
     var localSecrets: [String: String] = [:]
+    lazy var trialCatalog = TrialCatalog(like: self)
     var settings = QuerySettings()
     var schemas = ProvidedSchemas()
     let zones = ZoneStore()

@@ -72,6 +72,12 @@ final class StatementResolver: StatementComponent, TableResolver {
     var topicConnectors: [String] { self.streamFormats.topicConnectors }
     var tableConnectors: [String] { self.streamFormats.tableConnectors }
 
+    var isBatch: Bool { self.draft.settings.mode == .batch }
+
+    func lacksHistory(_ reference: TableReference) -> Bool {
+        self.isBatch && (try? self.streamFormats.transactionLog(of: reference)) != nil
+    }
+
     func makeContext(for draft: JobDraft) -> BindingContext {
         var context = BindingContext(
             catalog: self.session.catalog,
@@ -145,6 +151,7 @@ final class StatementResolver: StatementComponent, TableResolver {
         do throws(QueryError) {
             var description: [UInt8] = []
             func open(_ reference: TableReference) throws(QueryError) -> any Table {
+                if let declared = try self.options.offline?.table(reference, self.formats) { return declared }
                 let opened = try self.formats.open(reference)
                 description = opened.description
                 return JSONColumnsTable.wrapping(opened.table, generation: self.storedGeneration)
@@ -155,17 +162,27 @@ final class StatementResolver: StatementComponent, TableResolver {
                 }
             // These jobs run in one process, so no worker has to open the same snapshot.
             if self.draft.settings.mode == .batch, self.session.server != nil || self.text.view != nil {
-                table = try (table as? StreamInputTable)?.openCurrentRows() ?? table
+                table = try self.currentRows(of: table) ?? table
             }
             if let captured = try self.capturedTable(table, reference) { table = captured }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {
+            self.options.offline?.noteFailure()
             // Only errors in options have a source range. Other errors concern the files, not the statement.
             self.progress.isValidating =
                 error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
             throw self.scope?.masking(error) ?? error
         }
+    }
+
+    /// Opens the table of a database in place of its changes, or returns nil for any other table.
+    private func currentRows(of table: any Table) throws(QueryError) -> (any Table)? {
+        guard let changes = table as? StreamInputTable else { return nil }
+        guard self.options.offline != nil, changes.connector.traits.hasTypedRows else {
+            return try changes.openCurrentRows()
+        }
+        return MemoryTable(table.summary, table.fields, [])
     }
 
     /// Returns a table of a database as a view reads it from its capture, or nil if it is read directly.
@@ -209,8 +226,7 @@ final class StatementResolver: StatementComponent, TableResolver {
         let key = ProvidedSchemas.key(reference, isWritten: isWritten)
         if !self.askedSchemas.contains(key) {
             if !isWritten, reference.hasInferredFields { try self.checkIndependence(of: reference) }
-            do { self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten) } catch
-            {
+            do { self.session.schemas[key] = try self.providedSchema(of: reference, isWritten: isWritten) } catch {
                 // An earlier insert may create the table.
                 guard error.code == "unknown-table" else { throw self.scope?.masking(error) ?? error }
                 try self.checkIndependence(of: reference)
@@ -219,6 +235,13 @@ final class StatementResolver: StatementComponent, TableResolver {
             self.askedSchemas.insert(key)
         }
         return self.session.schemas[key]
+    }
+
+    private func providedSchema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {
+        guard let offline = self.options.offline else {
+            return try self.streamFormats.schema(of: reference, isWritten: isWritten)
+        }
+        return try offline.schema(of: reference, isWritten: isWritten, self.formats)
     }
 
     /// Returns whether a table is in a system that a pending batch job writes to.

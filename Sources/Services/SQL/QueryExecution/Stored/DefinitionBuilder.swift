@@ -163,7 +163,9 @@ struct DefinitionBuilder: StatementComponent {
             guard case .createTable(let table, _) = try context.bind(statement) else { return nil }
             try self.resolve(table, isDeclared: !syntax.columns.isEmpty, in: &object.definition)
         case .createView:
-            try SQLParser.refuseHints(in: statement.source)
+            if statement.source[statement.rangeWithHint].contains("/*+".utf8) {
+                try SQLParser.refuseHints(in: statement.source)
+            }
             object.definition.fields = try context.fields(ofView: statement, named: object.name)
         case .createFunction:
             context.catalog.functions = [:]

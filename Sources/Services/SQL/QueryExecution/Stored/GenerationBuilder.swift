@@ -47,6 +47,8 @@ struct GenerationBuilder: StatementComponent {
 
     /// Returns the generation that has the newest rules with which the query can be planned.
     func candidate() throws(QueryError) -> Candidate {
+        // The choice of a capture does not decide whether a view is valid.
+        guard self.session.options.offline == nil else { return try self.candidateWithOwnSlots() }
         let own = try self.candidateWithOwnSlots()
         guard self.supportsRules, own.generation.isStreaming,
             let rules = ViewJob(script: Array(own.generation.script.utf8))?.rules,

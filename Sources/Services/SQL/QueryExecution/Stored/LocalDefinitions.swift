@@ -1,7 +1,9 @@
 internal import CatalogCore
 internal import Columns
 package import FluentSyntax
+internal import SQLBinder
 internal import SQLSyntax
+internal import StreamFormats
 
 /// The handling of a file of stored definitions by a process that has no server.
 ///
@@ -18,8 +20,14 @@ struct LocalDefinitions: StatementComponent {
             if command.changesCatalog { _ = try StoredCommandRunner(self.resolver)?.perform(statement) }
             return nil
         }
-        guard self.session.server == nil, self.session.settings.mode == .batch, self.text.view == nil else {
+        let hasFixtures = !self.options.fixtures.isEmpty
+        guard self.session.server == nil, self.session.settings.mode == .batch || hasFixtures, self.text.view == nil
+        else {
             return statement
+        }
+        if hasFixtures {
+            (self.resolver.progress.offset, self.resolver.progress.isValidating) = (statement.range.lowerBound, true)
+            try self.session.trialCatalog.add(statement, of: self.request)
         }
         switch statement.kind {
         case .stored(.createView): return statement.asPlainView
@@ -31,19 +39,29 @@ struct LocalDefinitions: StatementComponent {
             }
             self.session.localSecrets[PinnedObjects.parameter(creation.name.key)] = value
             return nil
-        case .createTable(let creation, _):
-            let names = [creation.name.schema.map { "\($0).\(creation.name.key)" }, creation.name.key].compactMap(
-                \.self
-            )
-            guard let path = names.lazy.compactMap({ self.options.fixtures[$0] }).first else { return statement }
+        case .createTable(let creation, let table):
+            let name = (creation.name.schema.map { $0 + "." } ?? "") + creation.name.key
+            guard let path = self.options.fixtures[table: name] else { return statement }
+            let original = try self.resolver.makeContext(for: JobDraft()).reference(withKnown: table.options ?? [])
+            let columns = table.columns.filter { $0.metadata == nil }.map(\.name.text)
+            let fixture = Fixture(path, for: original, columns: columns, self.streamFormats)
             // The padding keeps the positions of errors.
             let padded =
                 Array(repeating: UInt8(ascii: " "), count: statement.range.lowerBound)
                 + statement.source[statement.range]
-            let text = DefinitionText(padded).withOptions(["path = '\(path.replacing("'", with: "''"))'"]) { _ in false
-            }
+            let text = DefinitionText(padded).withOptions(fixture.added, keeping: fixture.keeps)
             return try statement.relocating { () throws(QueryError) in try SQLParser.statements(Array(text.utf8)).first
             }
+        case .insert(let name, _, _) where hasFixtures:
+            if case .table(let table, _) = self.session.catalog[self.session.catalog.resolve(name).text],
+                self.options.fixtures[table: table.name] == nil, let reference = table.external,
+                reference.paths.contains(where: { $0 != "-" && !$0.contains("://") })
+            {
+                self.notify(
+                    "the test writes to the real table '\(table.name)'; to redirect that, add --fixture \(table.name)=PATH"
+                )
+            }
+            return statement
         default: return statement
         }
     }
@@ -61,4 +79,11 @@ extension QuerySession {
 extension Statement {
     /// Whether only a stored catalog accepts the statement.
     var needsStoredCatalog: Bool { if case .stored = self.kind { true } else { false } }
+}
+
+extension [String: String] {
+    /// The fixture of a table, whose name may have a schema.
+    subscript(table name: String) -> String? {
+        self[name.lowercased()] ?? name.lowercased().split(separator: ".").last.flatMap { self[String($0)] }
+    }
 }

@@ -90,6 +90,7 @@ struct QuerySettings: Hashable, Sendable {
         _ formats: StreamFormats,
         opening open: (TableReference) throws(QueryError) -> any Table
     ) throws(QueryError) -> any Table {
+        if let fixture = try formats.changingFixture(reference, opening: open) { return fixture }
         guard try !formats.isStreamOnly(reference) else {
             let table = try formats.table(reference, opening: open)
             return table.streaming.isBounded ? table.snapshot ?? table : table

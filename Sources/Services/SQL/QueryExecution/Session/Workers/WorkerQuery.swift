@@ -252,6 +252,7 @@ private struct UndescribedTables: TableResolver {
 /// A resolver that opens each external table once, from the description that the manager has sent.
 private final class DescribedTables: TableResolver {
     let settings: QuerySettings
+    let isBatch: Bool
     var generation: Int?
     var stored: (any StoredObjects)?
     private let descriptions: [TableReference: [UInt8]]
@@ -261,6 +262,7 @@ private final class DescribedTables: TableResolver {
 
     init(_ plan: WorkerPlan, _ formats: FormatCatalog, _ streamFormats: StreamFormats) {
         self.settings = plan.stream?.settings ?? QuerySettings()
+        self.isBatch = plan.stream == nil
         self.descriptions = plan.descriptions
         self.formats = formats
         self.streamFormats = streamFormats

@@ -241,7 +241,7 @@ extension DefinitionBuilder {
 }
 
 /// An observer that drops the warnings about a dependent, which its author has already seen.
-private final class SilentObserver: RunObserver {
+final class SilentObserver: RunObserver {
     func log(_ level: LogLevel, _ message: String) {}
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {}
     func jobEnded(_ summary: JobSummary) {}

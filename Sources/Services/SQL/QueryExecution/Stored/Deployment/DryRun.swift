@@ -29,7 +29,7 @@ final class DryRun: Sendable {
     static let setting = "dry_run"
     static let columns = ["name", "kind", "outcome", "reason"]
 
-    /// The cluster's own catalog, or nil if a file is checked without a server, in which case errors are not recorded.
+    /// The cluster's own catalog, or nil if a file is checked without a server, in which case nothing is recorded.
     let original: (any CatalogStore)?
     private let state = Mutex<(entries: [Entry], started: Set<ObjectKey>)>(([], []))
 
@@ -48,6 +48,7 @@ final class DryRun: Sendable {
     func hasStarted(_ key: ObjectKey) -> Bool { self.state.withLock { $0.started.contains(key) } }
 
     func record(_ outcome: Outcome, of name: String, kind: String, because reason: String = "") {
+        guard self.original != nil else { return }
         let entry = Entry(name: name, kind: kind, outcome: outcome, reason: reason)
         self.state.withLock { state in
             guard

@@ -154,7 +154,7 @@ private final class PlanDescription {
     }
 
     private func add(_ table: any Table, _ columns: [(field: Int, column: PlanColumn)]) throws(QueryError) {
-        let (fields, reference) = (table.fields, self.draft.inputs.first { $0.table === table }?.reference)
+        let (fields, reference) = (table.fields, self.draft.inputs.first { $0.table === table.unversioned }?.reference)
         let name = { (field: Int) in fields.indices.contains(field) ? fields[field].name : "" }
         var matchesNames = true
         if let reference {
