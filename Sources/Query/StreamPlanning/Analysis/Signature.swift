@@ -129,7 +129,8 @@ enum Signature {
         }
         let text = String(decoding: bytes, as: UTF8.self)
         guard !type.isNumeric, type != .boolean else { return text }
-        let quoted = text.asQuotedText
+        // Checkpoints store this text and nothing parses it, so it keeps the released escaping by characters.
+        let quoted: String = "'" + text.map { $0 == "'" ? "''" : String($0) }.joined() + "'"
         return type == .text ? quoted : "\(self.text(type)) \(quoted)"
     }
 
