@@ -99,6 +99,12 @@ struct AccessMiddleware: RouterMiddleware {
         return try await next(request, context)
     }
 
+    /// Adds this middleware, followed by the one that adapts responses to the token's role.
+    func add(to router: Router<ControlContext>) {
+        router.add(middleware: self)
+        router.add(middleware: CaptureNameMiddleware())
+    }
+
     private func authorize(
         _ request: Request,
         _ context: ControlContext,

@@ -102,10 +102,7 @@ package struct ControlServer: Sendable {
         let access = self.access.tokens.map { tokens in
             AccessMiddleware(tokens: tokens) { try await jobs.job($0).map { String($0.program.programName) } }
         }
-        if let access {
-            router.add(middleware: access)
-            router.add(middleware: CaptureNameMiddleware())
-        }
+        access?.add(to: router)
         if let hasStarted { router.add(middleware: StartupMiddleware(node: self.node, hasStarted: hasStarted)) }
         let maps = KnownMaps()
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
