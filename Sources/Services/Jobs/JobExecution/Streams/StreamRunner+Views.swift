@@ -66,13 +66,15 @@ extension StreamRunner {
             input.noteStart(of: self.job.endpoints.sources.title(ofSplit: split.name), at: split.position)
         }
         let intervals = Self.idleCheckpointMilliseconds
-        let schedule = ViewSchedule(
+        var schedule = ViewSchedule(
             freshness: options.freshness,
             idleInterval: self.transactionalGroups.isEmpty ? intervals.standard : intervals.releasing,
             idleAfter: options.timedSources.map { self.job.stream.graph.sources[$0].settings.idleAfter }.max() ?? 0,
             restored: input,
             now: self.job.now
         )
+        // The restored checkpoint has satisfied its refresh, and another one would hide the age of an outage.
+        schedule.noteStarted()
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
         if let text = options.lastingWarning { self.job.warnings.report(HealthWarning(.mismatch, .warning, text)) }
