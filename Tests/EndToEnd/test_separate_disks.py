@@ -237,6 +237,25 @@ class OtherJobs(WithHosts):
         self.assertIn(":per-node true", self.ended(job, "failed"))
         self.assertEqual(self.numbers("copy"), [1])
 
+    def test_a_followed_file_that_grows_after_a_move_is_refused_after_a_restart_too(self):
+        original = self.append(1, "app.log", '{"n": 1}\n')
+        self.append(2, "other.txt", "")
+        job = self.start(COPY, "app.log", "copy", *OFTEN, "--restarts", "1", options=":follow true")
+        eventually(lambda: self.numbers("copy"), "the record is copied")
+
+        original.unlink()
+        self.append(2, "app.log", '{"n": 1}\n{"n": 2}\n')
+
+        self.assertIn("has grown on node 2", " ".join(self.ended(job, "failed").split()))
+
+    def test_written_partitions_on_different_nodes_cause_a_warning(self):
+        for number in (1, 2):
+            self.append(number, f"day={number}/part-00000.json", '{"n": 1}\n')
+
+        report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"))
+
+        self.assertIn("nodes 1, 2 have different partitions", report)
+
     def test_partial_input_is_accepted_on_request_and_degrades_the_job(self):
         books = self.write_books()
         self.nodes[2].kill()

@@ -146,7 +146,13 @@ struct NodeFollowers {
             other == .shorter || other == .absent
         {
             let own = try self.recognise([known.local], on: node).first
-            if own?.isSame == true { return .copy(of: known.node) }
+            if own?.isSame == true {
+                let length = FileBookmark(StreamSplit(name: known.local, position: 0))?.record.length
+                if other == .shorter || record.length <= length ?? 0 { return .copy(of: known.node) }
+                throw FileSelection.ambiguity(
+                    "'\(record.path)' has grown on node \(node), but was read from node \(known.node), which no longer has it"
+                )
+            }
             if other == .shorter { return .differs(from: known.node) }
         }
         return self.rule.judge(record.location, on: node, others: others)

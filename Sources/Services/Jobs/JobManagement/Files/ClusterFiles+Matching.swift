@@ -39,6 +39,7 @@ extension ClusterFiles {
             }
             if let reason = search.missing { throw ConnectorError(.user, retry: .never, reason) }
             guard let files else { return try local(selection.patterns) }
+            if !survey.isOneDisk, let text = files.partitionWarning { self.warn(text, noting: note) }
             try self.remember(files, search, isShared: evidence == .shared)
             return files.splits
         }
@@ -87,14 +88,16 @@ extension ClusterFiles {
                 "the job does not read the files that an earlier run found only on the removed \(removed.nodeList)"
             )
         }
-        for text in warnings {
-            switch self.use {
-            case .program(let report, _): report.warnOfInput(text)
-            case .worker: ProcessOutput.writeErrors(Array("warning: \(text)\n".utf8))
-            case .statement, .check: note(text)
-            }
-        }
+        for text in warnings { self.warn(text, noting: note) }
         return nil
+    }
+
+    private func warn(_ text: String, noting note: (String) -> Void) {
+        switch self.use {
+        case .program(let report, _): report.warnOfInput(text)
+        case .worker: ProcessOutput.writeErrors(Array("warning: \(text)\n".utf8))
+        case .statement, .check: note(text)
+        }
     }
 
     private func recordedSites() throws(ConnectorError) -> InputSites? {

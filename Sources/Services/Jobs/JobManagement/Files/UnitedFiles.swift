@@ -88,7 +88,17 @@ struct UnitedFiles: Sendable {
     private static let partPrefix = "part-000"
 
     /// A job output directory that contains part files from different runs on different nodes, if there is one.
-    var dividedOutput: (directory: String, nodes: [ReplicaID])? {
+    var dividedOutput: (directory: String, nodes: [ReplicaID])? { self.division(ofPartitions: false) }
+
+    /// The warning about an output whose partitions are on different nodes, which only an appending job intends.
+    var partitionWarning: String? {
+        self.division(ofPartitions: true).map {
+            "nodes \($0.nodes.list) have different partitions of '\($0.directory)', and all are read; a job overwrites "
+                + "only the files of one node, so remove any results of earlier runs"
+        }
+    }
+
+    private func division(ofPartitions: Bool) -> (directory: String, nodes: [ReplicaID])? {
         guard self.sites.count > 1 else { return nil }
         var known: [Substring: Set<ReplicaID>] = [:]
         for (split, site) in zip(self.splits, self.siteIndices) {
@@ -96,7 +106,10 @@ struct UnitedFiles: Sendable {
             let name = split.resource[split.resource.index(after: slash)...]
             // A job pads the numbers of its parts, unlike a user who names files part-1 and part-2.
             guard name.hasPrefix(Self.partPrefix) else { continue }
-            let directory = split.resource[..<slash]
+            var directory = split.resource[..<slash]
+            while ofPartitions, let last = directory.lastIndex(of: "/"), directory[last...].contains("=") {
+                directory = directory[..<last]
+            }
             let nodes = known[directory] ?? self.sites[site]
             if nodes != self.sites[site] { return (String(directory), nodes.union(self.sites[site]).sorted()) }
             known[directory] = nodes
