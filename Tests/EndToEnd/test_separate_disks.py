@@ -248,6 +248,16 @@ class OtherJobs(WithHosts):
 
         self.assertIn("has grown on node 2", " ".join(self.ended(job, "failed").split()))
 
+    def test_a_skipped_directory_causes_a_warning_on_any_node(self):
+        self.write_books()
+        for number in (1, 2, 3):
+            self.append(number, f"nested-{number}/book.txt", "word\n")
+
+        for output, template in [("words", COUNT), ("query", SQL_COUNT)]:
+            report = self.ended(self.start(template, "*", output))
+
+            self.assertEqual([f"nested-{number}" in report for number in (1, 2, 3)], [True] * 3, report)
+
     def test_written_partitions_on_different_nodes_cause_a_warning(self):
         for number in (1, 2):
             self.append(number, f"day={number}/part-00000.json", '{"n": 1}\n')

@@ -28,6 +28,9 @@ struct ClusterListing {
     /// The fingerprints of a sample of each site's files, as far as they were compared.
     private(set) var contents: [Int: [UInt64]] = [:]
 
+    /// The warnings of the other nodes' listings, such as those about skipped directories.
+    private(set) var remarks: [String] = []
+
     /// Whether the whole input is output that this run of the program has written.
     private(set) var isOwnOutput: Bool = false
 
@@ -145,6 +148,7 @@ struct ClusterListing {
                 others.remove(at: own)
             }
             let digests = self.survey.digests(of: order, among: others)
+            self.addRemarks(of: order, on: Array(digests.keys))
             for node in others {
                 guard let reply = digests[node] else {
                     gone.append(node)
@@ -162,6 +166,21 @@ struct ClusterListing {
             locality.without(gone).problem
             ?? (lists.isEmpty ? "no node has listed '\(listing.input.summary)'; try again" : nil)
         return lists.sorted { $0.key < $1.key }.map(\.value)
+    }
+
+    private mutating func addRemarks(of order: ListCommand, on nodes: [ReplicaID]) {
+        let disk: String? = self.nodes.contains(self.own) ? self.directories.probes[self.own.node]?.disk : nil
+        let apart: [ReplicaID] = nodes.filter { self.directories.probes[$0.node].map { $0.disk != disk } == true }
+        guard !apart.isEmpty else { return }
+        let replies = self.survey.ask(
+            .file(.remarks(order.number)),
+            of: apart,
+            milliseconds: FileSurvey.listMilliseconds
+        )
+        for node in apart.sorted() {
+            guard case .bytes(let bytes)? = replies[node] else { continue }
+            self.remarks += bytes.split(separator: 0).map { "node \(node): " + String(decoding: $0, as: UTF8.self) }
+        }
     }
 
     /// Fetches the splits that the given node lists, or returns nil if the node does not respond.

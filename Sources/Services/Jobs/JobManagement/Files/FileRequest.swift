@@ -6,9 +6,11 @@ enum FileRequest: Hashable, Sendable {
     case probe([String], isDetailed: Bool)
     case read(String, offset: Int64, count: Int)
     case follow([UInt8])
+    /// The warnings of the listing with the given number, which the ``FileViewer`` keeps.
+    case remarks(UInt64)
 
     private enum Tag: UInt8 {
-        case probe, read, follow
+        case probe, read, follow, remarks
     }
 
     func write(to writer: inout MessageWriter) {
@@ -25,6 +27,9 @@ enum FileRequest: Hashable, Sendable {
         case .follow(let request):
             writer.write(Tag.follow.rawValue)
             writer.write(request)
+        case .remarks(let number):
+            writer.write(Tag.remarks.rawValue)
+            writer.write(number)
         }
     }
 
@@ -37,12 +42,14 @@ enum FileRequest: Hashable, Sendable {
             let (path, offset) = (try reader.readText(), try reader.readCount(limit: .max - NodeRequest.bytesLimit))
             self = .read(path, offset: Int64(offset), count: try reader.readCount(limit: NodeRequest.bytesLimit))
         case .follow: self = .follow(try reader.readBytes())
+        case .remarks: self = .remarks(try reader.read())
         case nil: throw .invalid("the kind of request", offset: reader.position - 1)
         }
     }
 
-    func reply(from service: any FileService) -> NodeReply {
+    func reply(from service: any FileService, remarks: (UInt64) -> [String]) -> NodeReply {
         switch self {
+        case .remarks(let number): return .bytes(remarks(number).flatMap { Array($0.utf8) + [0] })
         case .probe(let patterns, let isDetailed): return .bytes(service.probe(patterns, isDetailed: isDetailed).bytes)
         case .follow(let request): return service.follow(request).map { .bytes($0) } ?? .working
         case .read(let path, let offset, let count):

@@ -17,6 +17,7 @@ final class FileViewer: Sendable {
         /// A digest of the splits.
         let digest: UInt64
         let splits: [Split]
+        let remarks: [String]
         var usedAt: Duration
     }
 
@@ -66,6 +67,9 @@ final class FileViewer: Sendable {
     /// Each takes a few hundred bytes.
     static let pageCount = 5_000
 
+    /// The number of warnings that a listing keeps.
+    private static let remarkLimit: Int = 16
+
     init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
         self.connectors = connectors
         self.service = connectors.makeFileService()
@@ -83,7 +87,7 @@ final class FileViewer: Sendable {
 
     func serve(_ request: FileRequest, _ give: @escaping @Sendable (NodeReply) -> Void) {
         guard let service else { return give(.problem("this build has no connector for files")) }
-        let work: @Sendable () -> Void = { give(request.reply(from: service)) }
+        let work: @Sendable () -> Void = { give(request.reply(from: service, remarks: self.remarks)) }
         if case .probe = request { return self.quickThread.post(work) }
         self.readers.withLock { readers in
             if readers.threads.count < Self.readerCount, !readers.isClosed,
@@ -96,6 +100,10 @@ final class FileViewer: Sendable {
             readers.turn = (readers.turn + 1) % readers.threads.count
             readers.threads[readers.turn].post(work)
         }
+    }
+
+    private func remarks(ofListing number: UInt64) -> [String] {
+        self.state.withLock { state in state.lists.last { $0.order.number == number }?.remarks ?? [] }
     }
 
     /// Checks in the background whether this node can see the inputs.
@@ -226,8 +234,11 @@ final class FileViewer: Sendable {
     private func makeList(_ order: ListCommand) throws(ConnectorError) -> List {
         let source = try self.connectors.makeSource(order.listing.input.settings)
         let listing = order.listing
-        let splits = try source.enumerateSplits(framing: listing.framing, targetBytes: listing.targetBytes)
-        return List(order: order, digest: splits.digest, splits: splits, usedAt: self.clock.now)
+        var remarks: [String] = []
+        let splits = try source.enumerateSplits(framing: listing.framing, targetBytes: listing.targetBytes) {
+            if remarks.count < Self.remarkLimit { remarks.append($0) }
+        }
+        return List(order: order, digest: splits.digest, splits: splits, remarks: remarks, usedAt: self.clock.now)
     }
 
     private static func keep(_ list: List, in lists: inout [List]) {
