@@ -36,7 +36,7 @@ import Testing
             outcome.notes,
             contains: [
                 "job.fl:2:36: error[unknown-option]: distributed-files has no option :recursiv",
-                "did you mean :recursive? its options are :bytes",
+                "did you mean :recursive? its options are :allow-partial :bytes",
                 "job.fl:2:62: error[option-value]: :separator of distributed-files must be",
                 "job.fl:3:11: error[argument-count]: distributed-path takes one argument",
                 "job.fl:3:55: error[option-value]: :compression of distributed-path must be one of 'none, 'zstd",
