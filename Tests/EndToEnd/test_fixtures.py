@@ -41,6 +41,15 @@ class Fixtures(WithFixtures):
                     text = f"CREATE TABLE t (id INT {key}, n INT) WITH ({options}); FROM t ORDER BY id"
                     self.assertEqual(self.with_fixture(text, name, rows, *extra), [[1, 12], [2, None]])
 
+    def test_an_insert_that_replaces_a_fixture_warns(self):
+        text = f"CREATE TABLE t (n INT) WITH ({TOPIC}); INSERT INTO t VALUES (2)"
+        fixture = f"t={self.write('replaced.jsonl', lines({'n': 1}))}"
+
+        done = subprocess.run([harness.WEIR, "sql", "--mode", "batch", "--overwrite", "--fixture", fixture, text],
+                              capture_output=True, text=True, check=True, timeout=harness.WAIT_SECONDS)
+
+        self.assertIn("each INSERT replaces all rows of the fixture of 't'", done.stderr)
+
     def test_a_raw_table_takes_lines_or_plain_rows(self):
         for name, rows in ("t.txt", 'a, "b"\n'), ("t.jsonl", lines({"line": 'a, "b"'})):
             text = f"CREATE TABLE t (line TEXT) WITH ({TOPIC}, format = 'raw'); FROM t"

@@ -29,7 +29,7 @@ struct WrapperCapabilityTests {
     /// The entries other than the variants, which a wrapper preserves by default.
     private static let ofSource: Set<String> = [
         "files", "log", "transactions", "inference", "decodesRecords", "findRecord", "isDocument", "logWarnings",
-        "reportReplacements", "pace", "acknowledge", "release", "followsFiles", "takeExpired",
+        "reportReplacements", "pace", "acknowledge", "release", "followsFiles", "takeExpired", "checkDiscovery",
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
@@ -117,6 +117,7 @@ private struct CompleteSource: FileSource, LogSource, TransactionalSource, TypeI
         var all = SourceCapabilities()
         (all.files, all.log, all.transactions, all.inference) = (self, self, self, self)
         (all.decodesRecords, all.followsFiles) = (true, true)
+        all.checkDiscovery = {}
         all.takeExpired = { _ in [] }
         all.findRecord = { _, _ in nil }
         all.isDocument = { _ in false }

@@ -1,6 +1,7 @@
 internal import CatalogCore
 internal import Columns
 package import FluentSyntax
+internal import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
@@ -53,6 +54,11 @@ struct LocalDefinitions: StatementComponent {
             return try statement.relocating { () throws(QueryError) in try SQLParser.statements(Array(text.utf8)).first
             }
         case .insert(let name, _, _) where hasFixtures:
+            if self.options.settings.overwritesOutput,
+                self.options.fixtures[table: self.session.catalog.resolve(name).text] != nil
+            {
+                self.notify("with --overwrite, each INSERT replaces all rows of the fixture of '\(name.text)'")
+            }
             if case .table(let table, _) = self.session.catalog[self.session.catalog.resolve(name).text],
                 self.options.fixtures[table: table.name] == nil, let reference = table.external,
                 reference.paths.contains(where: { $0 != "-" && !$0.contains("://") })
