@@ -80,10 +80,7 @@ package enum StreamPlanner {
     ///
     /// A change to the names, signatures or meaning of stored state adds a generation, and applies only from that
     /// ``Options/generation`` on. Generation 2 has nested types where generation 1 has JSON.
-    private static let generations = 1...6
-
-    /// The generations that rewrite joins to avoid cross products, in the order in which a new stream tries them.
-    package static let connectingGenerations: [Int] = [6, 5, 4]
+    private static let generations = 1...7
 
     /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {
@@ -188,6 +185,7 @@ package enum StreamPlanner {
         query.lookups += analyser.keyChecks.map(\.plan)
         query.usesLookupKeys = !analyser.keyChecks.isEmpty
         query.hasAvoidableProduct = analyser.rewritten.hasAvoidableProduct
+        query.hasDistinctFrame = analyser.rewritten.hasDistinctFrame
         query.windowColumns = lowering.windowColumns
         for (index, result) in results.enumerated() where result.updates == nil {
             query.resultTimes[index] = result.times.first { !$0.isNullable }?.time

@@ -7,22 +7,32 @@ package struct FrameSweep {
         case quantile(Quantile)
         case mode
         case sketch
+        case distinctCount
     }
 
     let method: Method
     let order: KeyOrder
     let storage: Storage
 
-    /// Returns nil unless the call is a quantile, `mode` or `approx_count_distinct`.
+    /// Returns nil unless the call is a quantile, `mode` or a count of distinct values.
     package init?(_ call: AggregateCall) throws(QueryError) {
-        let kind = AggregateLayout([call]).states.first?.kind
+        let kind = AggregateLayout([Self.stored(call)]).states.first?.kind
         switch kind {
+        case .sortedValues where call.isDistinct: self.method = .distinctCount
         case .sortedValues: self.method = try Quantile(call).map(Method.quantile) ?? .mode
         case .sketch: self.method = .sketch
         default: return nil
         }
         self.order = KeyOrder(isDescending: kind == .sortedValues(isDescending: true))
         self.storage = call.type.storage
+    }
+
+    /// Returns the call whose states a sweep reads; a distinct count needs the values themselves, as `mode` does.
+    package static func stored(_ call: AggregateCall) -> AggregateCall {
+        guard call.isDistinct else { return call }
+        var stored = call
+        (stored.function, stored.type, stored.isDistinct) = ("mode", call.arguments[0].type, false)
+        return stored
     }
 
     /// Returns the result for each frame, which is a range of the call's states.
@@ -59,6 +69,16 @@ package struct FrameSweep {
                 picks.append(tree.mostFrequent.map { Int(rows[$0 + departed[$0]]) } ?? -1)
             }
             return values.gatheredOrNull(Selection(rows: picks)).droppingUnusedNulls
+        case .distinctCount:
+            var (total, counts) = (0, [Int](repeating: 0, count: values.count))
+            for frame in frames {
+                move(to: frame) { amount, row in
+                    counts[ranks[row]] += amount
+                    if counts[ranks[row]] == max(amount, 0) { total += amount }
+                }
+                picks.append(total)
+            }
+            return Column(integers: picks)
         case .sketch:
             var (sketch, counts) = (SketchAccumulator.Removable(), [Int](repeating: 0, count: values.count))
             for frame in frames {

@@ -3,8 +3,18 @@ internal import Expressions
 
 /// The rewrite that counts the distinct values of a window frame without collecting them for each row.
 ///
-/// The binder writes such a count as the length of a list, because that is the state that streams store.
+/// The binder writes such a count as the length of a list, because streams before planner generation 7 store that.
 enum DistinctFrames {
+    /// Returns whether the plan counts the distinct elements of a window function's result.
+    static func applies(to root: LogicalPlan) -> Bool {
+        var (results, isFound): (Set<Int>, Bool) = ([], false)
+        root.forEach { if case .window = $0.operation { results.formUnion($0.addedColumns.map(\.id)) } }
+        guard !results.isEmpty else { return false }
+        func counts(_ value: Expression) -> Bool { value.countedList.map { results.contains($0.column) } == true }
+        root.forEach { plan in isFound = isFound || plan.expressions.contains { $0.contains(where: counts) } }
+        return isFound
+    }
+
     static func rewrite(_ root: LogicalPlan, identifiers: PlanIdentifiers) -> LogicalPlan {
         var counts: [CountedList: PlanColumn] = [:]
         func collect(_ value: Expression) {

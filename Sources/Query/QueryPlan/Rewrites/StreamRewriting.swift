@@ -15,6 +15,9 @@ package struct RewrittenStream {
     /// Whether the written joins have a cross product that the newest generation avoids or recomputes less often.
     package let hasAvoidableProduct: Bool
 
+    /// Whether a window function counts distinct values, for which generation 7 builds no lists.
+    package let hasDistinctFrame: Bool
+
     /// Whether a join on an `OR` has been split, or could be.
     package let hasDisjunction: Bool
 
@@ -34,6 +37,13 @@ package struct RewrittenStream {
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
         var plans = ordered.map { normaliser.positional($0) }
+        var hasDistinctFrame: Bool = false
+        shared.rewrite(&plans) { plan in
+            guard DistinctFrames.applies(to: plan) else { return plan }
+            hasDistinctFrame = true
+            return generation >= 7 ? DistinctFrames.rewrite(plan, identifiers: identifiers) : plan
+        }
+        self.hasDistinctFrame = hasDistinctFrame
         shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared, isStream: true).rewrite)
         guard !identifiers.isExhausted else { return nil }

@@ -339,8 +339,8 @@ extension Lowering {
         } else if calls.contains(where: { $0.1.start == .unbounded && Self.keepsValues($0.1.call, updates: false) }) {
             outline.growth = "it keeps all values of a frame that has no start"
         }
-        let growing = calls.filter { $0.1.start == .unbounded }
-        if growing.contains(where: { AggregateLayout([$0.1.call]).states.contains(where: \.isHolistic) }) {
+        let growing = calls.filter { $0.1.start == .unbounded }.map(\.1.call)
+        if growing.contains(where: { $0.isDistinct || AggregateLayout([$0]).states.contains(where: \.isHolistic) }) {
             outline.historyCost = "it reads all values of a frame that has no start"
         }
         return self.addStage(outline, [(flow, keys)], layout: flow.layout + calls.map(\.0), node)

@@ -43,11 +43,10 @@ package struct DataflowQueries: Sendable {
             generation: generation
         )
         // Another order may lack a key or an event time that a query needs, and then the written one remains.
-        for connecting in StreamPlanner.connectingGenerations
-        where generation == nil && planner.query.hasAvoidableProduct {
-            let connected = try? DataflowPlanner.plan(dataflow, in: environment, resources: nil, generation: connecting)
-            guard let (_, other) = connected, other.query.mayReplace(planner.query) else { continue }
-            return try self.plan(dataflow, program: program, parameters: parameters, generation: connecting)
+        for later in planner.query.cheaperGenerations where generation == nil {
+            let cheaper = try? DataflowPlanner.plan(dataflow, in: environment, resources: nil, generation: later)
+            guard let (_, other) = cheaper, other.query.mayReplace(planner.query) else { continue }
+            return try self.plan(dataflow, program: program, parameters: parameters, generation: later)
         }
         if generation == nil, case let needed = planner.lowering.identifiers.neededGeneration, needed > 1 {
             return try self.plan(dataflow, program: program, parameters: parameters, generation: needed)

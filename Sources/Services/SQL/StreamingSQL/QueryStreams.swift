@@ -44,14 +44,13 @@ struct PlannedStreamQuery: PlannedStream {
         var generation = StreamPlanner.Options(generation: draft.generation).generation
         var query = try Self.plan(draft, accepting: accepting, generation: generation)
         let identifiers = draft.identifiers
-        for connecting in StreamPlanner.connectingGenerations
-        where query.hasAvoidableProduct && identifiers.storedGeneration == nil && generation < connecting {
+        for later in query.cheaperGenerations where identifiers.storedGeneration == nil && generation < later {
             // Another order may lack a key or an event time that the query needs, and then the written one remains.
-            let written = exchange(&identifiers.neededGeneration, with: connecting)
-            if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation),
-                connected.mayReplace(query)
+            let written = exchange(&identifiers.neededGeneration, with: later)
+            if let cheaper = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation),
+                cheaper.mayReplace(query)
             {
-                (query, generation) = (connected, identifiers.generation)
+                (query, generation) = (cheaper, identifiers.generation)
             } else {
                 identifiers.neededGeneration = written
             }

@@ -99,7 +99,7 @@ final class OverFrame {
         _ context: OperatorContext
     ) throws(QueryError) {
         (self.frame, self.tag, self.time, self.store, self.context) = (frame, tag, time, store, context)
-        self.layout = AggregateLayout(frame.calls)
+        self.layout = AggregateLayout(frame.calls.map(FrameSweep.stored))
         self.scanner = StateScanner(self.layout)
         self.sweeps = try frame.calls.map(FrameSweep.init).compactMap(\.self)
         self.evaluator = try StateEvaluator(self.layout)

@@ -95,10 +95,12 @@ struct OverPlan {
             if unit == .range { unit = .groups }
         }
         guard !looksAhead else { throw Self.unsupported(window, "its frame extends past the current row") }
-        let isScannable = StateScanner(AggregateLayout(calls)) != nil
+        let isScannable = StateScanner(AggregateLayout(calls.map(FrameSweep.stored))) != nil
         let frame = Frame(unit: unit, start: window.start, end: window.end, isScannable: isScannable)
+        // A distinct count has its own frame, because only a sweep can compute it.
         let known = self.frames.firstIndex {
             ($0.unit, $0.start, $0.end, $0.isScannable) == (frame.unit, frame.start, frame.end, isScannable)
+                && $0.calls[0].isDistinct == calls[0].isDistinct
         }
         if known == nil { self.frames.append(frame) }
         let index = known ?? self.frames.count - 1
