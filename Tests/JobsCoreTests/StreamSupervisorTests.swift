@@ -72,6 +72,15 @@ import Testing
         #expect(copies.map(\.node) == [Self.nodes[2], Self.nodes[1]])
     }
 
+    @Test func `a program keeps waiting for its only node if that does not respond`() throws {
+        var supervisor = StreamSupervisor(job: 7, checkpoints: [Self.checkpoint(3, on: Self.nodes)])
+        var effects = supervisor.step(.present(Self.nodes, lacking: Set(Self.nodes.dropFirst())))
+
+        for _ in 0..<20 { effects = supervisor.step(.copyTimedOut(try #require(Self.commands(effects).first).number)) }
+
+        #expect(Self.commands(effects).map(\.node) == [Self.nodes[0]])
+    }
+
     @Test func `a program leaves a node that has lost its labels`() throws {
         var supervisor = try Self.running()
 

@@ -41,7 +41,7 @@ extension StreamJob {
         graceMilliseconds: Int64 = 500,
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
-        self.state.withLock { $0.startWait = "is waiting for \(place)" }
+        self.state.withLock { $0.startWait = "it is waiting for \(place)" }
         let caller = self.caller { self.state.withLock { $0.failure != nil } }
         let call = BackgroundCall("weir-start", wakeup: self.wakeup) { () throws(ConnectorError) in
             try self.retrying(place) { () throws(ConnectorError) in try caller.run(body) }
@@ -67,9 +67,9 @@ extension StreamJob {
         while true {
             do { return try body() } catch {
                 guard error.isOutage, isStarting(), self.options.waitsForOutages() else { throw error }
-                let reason = "is waiting for \(place): \(error.message)"
+                let reason = "it is waiting for \(place): \(error.message)"
                 self.state.withLock { $0.startWait = reason }
-                if !exchange(&hasWarned, with: true) { self.options.warn("it \(reason)") }
+                if !exchange(&hasWarned, with: true) { self.options.warn(reason) }
                 Wakeup().wait(milliseconds: Self.retryMilliseconds)
                 guard isStarting() else { throw error }
             }

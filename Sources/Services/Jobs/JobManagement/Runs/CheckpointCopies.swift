@@ -17,8 +17,8 @@ final class CheckpointCopies: Sendable {
         var respondedAt: Duration
     }
 
-    /// A callback that receives the number of a copy request and, if it failed, the reason.
-    typealias Completion = @Sendable (_ order: UInt64, _ problem: String?) -> Void
+    /// A callback that receives the outcome of a copy request.
+    typealias Completion = @Sendable (StreamSupervisor.Input) -> Void
 
     private let node: ClusterNode
     private let job: UInt64
@@ -63,7 +63,7 @@ final class CheckpointCopies: Sendable {
             for order in due { copies[order.number]?.isAsked = true }
             return (due, lost)
         }
-        for order in lost { complete(order.number, "it is not responding") }
+        for order in lost { complete(.copyTimedOut(order.number)) }
         for order in requests {
             self.node.post { node in
                 node.ask(order.request, of: order.node, .jobs, milliseconds: Self.requestMilliseconds) { result in
@@ -84,6 +84,7 @@ final class CheckpointCopies: Sendable {
             return false
         }
         guard isComplete else { return }
-        if case .problem(let text) = reply { complete(order, text) } else { complete(order, nil) }
+        let problem: String? = if case .problem(let text) = reply { text } else { nil }
+        complete(.copied(order, problem: problem))
     }
 }

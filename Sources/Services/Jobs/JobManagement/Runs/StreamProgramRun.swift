@@ -198,7 +198,7 @@ final class StreamProgramRun: ManagedRun {
                 return state.refused
             }
             for checkpoint in refused { self.log(checkpoint, epoch) }
-            self.copies.poll { self.enqueue(.copied($0, problem: $1)) }
+            self.copies.poll { self.enqueue($0) }
             if now - runState.aliveAt >= Self.aliveMilliseconds {
                 runState.aliveAt = now
                 runState.listener?.send(.alive)

@@ -46,6 +46,8 @@ package struct StreamSupervisor: Sendable {
         case published(StreamCheckpoint, incarnation: Int)
         /// The result of a copy command, with a nil `problem` on success.
         case copied(UInt64, problem: String?)
+        /// The node of a copy command is up, but has not responded.
+        case copyTimedOut(UInt64)
         /// The result of ``Effect/log(_:)``; `isCommitted` is false if the run is superseded or the outcome is unknown.
         case logged(StreamCheckpoint, isCommitted: Bool)
         /// The worker's process has exited.
@@ -185,6 +187,9 @@ package struct StreamSupervisor: Sendable {
             return [.stop]
         case .published(let checkpoint, let incarnation): return self.publish(checkpoint, incarnation)
         case .copied(let order, let problem): return self.copied(order, problem)
+        case .copyTimedOut(let order):
+            // A program that can run nowhere else waits for the node, as it does if the node is down.
+            return self.copied(order, "it is not responding", isNodeLost: self.places.count == 1)
         case .logged(let checkpoint, let isCommitted): return self.logged(checkpoint, isCommitted)
         case .workerEnded(let incarnation, let how, let isNodeLost):
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
