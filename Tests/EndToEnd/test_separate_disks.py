@@ -38,7 +38,7 @@ class WithHosts(harness.WithCluster):
     def start_nodes(cls):
         if not network.is_permitted():
             raise unittest.SkipTest(reporting.NO_NAMESPACES)
-        hosts = network.Network(3)
+        hosts = cls.hosts = network.Network(3)
         cls.addClassCleanup(hosts.close)
         cls.local = cls.directory / "local"
         cls.local.mkdir()
@@ -129,8 +129,7 @@ class MainJob(WithHosts):
 
         self.nodes[2].kill()
         self.log(range(4, 6), "app.log")
-        # No file becomes idle in this test, so the rotated one has to pass the last window too.
-        rotated = self.append(3, "app.log", '{"second": 7, "ts": 7049, "n": 0}\n')
+        rotated = self.append(3, "app.log", "")
         rotated.rename(rotated.with_name("app.log.1"))
         self.log(range(6, 8), "app.log")
         counts = {"words": self.start(COUNT, "*.txt", "words"), "query": self.start(SQL_COUNT, "*.txt", "query")}
@@ -178,6 +177,21 @@ class MainJob(WithHosts):
 
         self.assertIn(f"'{self.local}/{self.name}/rows.csv' on nodes 1, 2, 3", done.stderr)
         self.assertIn("42", done.stdout)
+
+    @harness.long_test
+    def test_windows_are_exact_with_the_default_settings(self):
+        self.log(range(4), "app.log")
+        streams = [self.start(WINDOWS.replace(":idle-after 'never", ""), "app.log", "fl", options=":per-node true"),
+                   self.start(SQL_WINDOWS.replace(", idle_after = '1 hour'", ""), "app.log", "sql", options=", per_node = true")]
+        self.check_windows(3, "fl", "sql")
+
+        self.nodes[2].kill()
+        for job in streams:
+            self.waits(job, "waiting for node 3")
+        self.log(range(4, 8), "app.log")
+        self.nodes[2].start()
+
+        self.check_windows(7, "fl", "sql")
 
     @harness.long_test
     def test_windows_over_spread_logs_survive_the_restart_of_each_node(self):
@@ -236,6 +250,50 @@ class OtherJobs(WithHosts):
 
         self.assertIn(":per-node true", self.ended(job, "failed"))
         self.assertEqual(self.numbers("copy"), [1])
+
+    def test_a_restart_reports_only_the_rotated_copy_with_unread_content(self):
+        logs = [self.append(number, "app.log", '{"n": 1}\n') for number in (1, 2, 3)]
+        job = self.start(COPY, "app.log", "copy", *OFTEN, options=":follow true")
+        eventually(lambda: self.numbers("copy"), "the record is copied")
+        self.weir("cancel", job)
+        self.ended(job, "cancelled")
+        for number, log in enumerate(logs, start=1):
+            self.append(number, "app.log", '{"n": 2}\n' + '{"n": 3}\n' * (number == 3))
+            log.rename(log.with_name(f"app.log.{number}"))
+
+        job = self.start(COPY, "app.log", "copy", *OFTEN, "--from", job, options=":follow true")
+
+        self.waits(job, "app.log.3' had content on node 3 that is not read")
+        self.assertNotIn("app.log.2", self.weir("why", job, check=False).stdout)
+
+    def test_a_removed_copy_with_unread_content_is_reported(self):
+        for number in (1, 2, 3):
+            log = self.append(number, "app.log", '{"n": 1}\n')
+        job = self.start(COPY, "app.log", "copy", *OFTEN, options=":follow true")
+        eventually(lambda: self.numbers("copy"), "the record is copied")
+
+        self.append(3, "app.log", '{"n": 2}\n')
+        log.unlink()
+
+        self.waits(job, "app.log' had content on node 3 that is not read")
+
+    def test_a_broken_link_to_a_node_with_files_is_reported_and_loses_nothing(self):
+        for number in (1, 2, 3):
+            self.append(number, "app.log", f'{{"n": {number}}}\n')
+        job = self.start(COPY, "app.log", "copy", *OFTEN, options=":follow true :per-node true")
+        eventually(lambda: self.numbers("copy") == [1, 2, 3], "all nodes are read")
+        home = eventually(lambda: self.job(job).get("workers"), "the job has a worker")[0]
+        manager = nodes.manager_of(self.nodes, job)
+        far = max({1, 2, 3} - {home, manager.number})
+
+        self.addCleanup(self.hosts.heal)
+        self.hosts.cut(home, far)
+        self.append(far, "app.log", '{"n": 4}\n')
+        self.waits(job, f"node {far} is not responding, so its files are not being read")
+        self.hosts.heal()
+
+        eventually(lambda: 4 in self.numbers("copy"), "the node is read again")
+        self.assertEqual(self.numbers("copy"), [1, 2, 3, 4])
 
     def test_a_followed_file_that_grows_after_a_move_is_refused_after_a_restart_too(self):
         original = self.append(1, "app.log", '{"n": 1}\n')

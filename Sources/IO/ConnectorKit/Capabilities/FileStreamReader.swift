@@ -8,7 +8,7 @@ package protocol FileStreamReader: CapableReader {
 
     func place(of split: Int) -> SplitPlace
 
-    /// Returns whether the file no longer exists, in which case the split must not hold back event time.
+    /// Returns whether the file is gone or has a successor, in which case the split must not hold back event time.
     func isRetired(_ split: Int) -> Bool
 
     /// Whether the source has no file yet or an empty one, which becomes a split only when it is written.

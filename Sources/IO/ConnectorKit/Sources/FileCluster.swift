@@ -152,7 +152,7 @@ package enum AbsentNodeRule: Hashable, Sendable {
             self = .wait(
                 "is waiting for \(Self.subject(needed)) down and may have files of \(input); start the node, remove it "
                     + "with 'weir nodes --remove \(needed[0])', or accept partial input with 'weir submit "
-                    + "--allow-partial' (allow_partial = true in SQL)"
+                    + "--allow-partial' or with the table option allow_partial = true"
             )
         }
     }

@@ -161,6 +161,7 @@ final class ClusterFollowing: Sendable {
         }
         for (node, splits) in layout.followers { try followers.follow(node, continuing: splits) }
         search.initial = try followers.discover(isComplete: false)
+        if !search.recalled.isEmpty { try followers.checkRotatedCopies(of: search.initial) }
         for (node, splits) in layout.dormant {
             search.initial += splits.map { $0.renamed(NodeSplitName(node: node, local: $0.name, isDormant: true).text) }
         }

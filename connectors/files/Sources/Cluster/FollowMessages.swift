@@ -27,6 +27,8 @@ enum FollowRequest: Hashable, Sendable {
     /// Pauses and resumes splits, and returns the next records.
     case poll(paused: [Int], resumed: [Int])
     case close
+    /// Returns the fingerprints of the rotated files of the logs with the given paths.
+    case findRotated([String])
 
     enum Urgency: UInt8, Sendable {
         case whenDue, now, complete
@@ -81,7 +83,7 @@ struct FollowReply: Hashable, Sendable {
 extension FollowRequest {
     private enum Tag: UInt8 {
         case open = 1
-        case recognise, recall, discover, add, poll, close
+        case recognise, recall, discover, add, poll, close, findRotated
     }
 
     func write(to writer: inout MessageWriter) {
@@ -107,6 +109,9 @@ extension FollowRequest {
             writer.write(Tag.poll.rawValue)
             for indices in [paused, resumed] { writer.write(indices) { index, writer in writer.write(Int64(index)) } }
         case .close: writer.write(Tag.close.rawValue)
+        case .findRotated(let paths):
+            writer.write(Tag.findRotated.rawValue)
+            writer.write(texts: paths)
         }
     }
 
@@ -121,6 +126,7 @@ extension FollowRequest {
         case .add: self = .add(try reader.readSplits())
         case .poll: self = .poll(paused: try reader.readIndices(), resumed: try reader.readIndices())
         case .close: self = .close
+        case .findRotated: self = .findRotated(try reader.readTexts())
         }
     }
 }

@@ -120,6 +120,7 @@ private final class ServedChannel: Sendable {
         var sequence: UInt64 = 0
         var reply: [UInt8] = []
         var reader: ServedReader?
+        var searched: DiskInspector?
     }
 
     let source: ServedSource
@@ -151,6 +152,11 @@ private final class ServedChannel: Sendable {
         switch request {
         case .open, .close: break
         case .recognise(let names): reply.recognitions = names.map(self.source.recognise)
+        case .findRotated(let paths):
+            // The requests of a search share the listings of its directories.
+            let disk = state.searched ?? DiskInspector(held: [:], encoding: self.source.files.encoding)
+            state.searched = paths.count < FollowRequest.splitLimit ? nil : disk
+            reply.fingerprints = RotatedCopies.find(ofLogs: paths, on: disk).map { FileBookmark(record: $0).name }
         case .recall(let splits): self.source.files.recall(splits, isRead: false)
         case .discover(let urgency, let reportsEdits, let watched):
             try self.source.discover(urgency, reportsEdits: reportsEdits, watched: watched, into: &reply)

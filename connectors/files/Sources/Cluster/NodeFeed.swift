@@ -8,6 +8,9 @@ final class NodeFeed: Sendable {
     struct Status {
         var repliedAt: Int64?
 
+        /// The time of the request that the node has yet to answer.
+        var askedAt: Int64?
+
         /// The time up to which the reader's files have been delivered.
         var coveredAt: Int64?
         var expectsSplit: Bool = false
@@ -84,6 +87,7 @@ final class NodeFeed: Sendable {
             let (added, pauses) = self.state.withLock {
                 (exchange(&$0.added, with: []), exchange(&$0.pauses, with: [:]))
             }
+            self.state.withLock { $0.status.askedAt = clock.now() }
             if !added.isEmpty { addedAt = clock.now() }
             try channel.send(added, as: FollowRequest.add)
             let sentAt = clock.now()

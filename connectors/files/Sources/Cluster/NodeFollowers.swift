@@ -9,6 +9,10 @@ struct NodeFollowers {
 
         /// The time since which the other node has lacked some of the file's content.
         var differsSince: Int64?
+
+        /// The length at the last comparison, and the length up to which the other node has had the content.
+        var length: Int64
+        var coveredLength: Int64?
     }
 
     var settings: FollowSettings
@@ -122,7 +126,7 @@ struct NodeFollowers {
             case .differs(let other):
                 throw FileSelection.ambiguity("'\(record.path)' differs between node \(node) and node \(other)")
             case .copy(let reader):
-                self.copies[node, default: []].append(Copy(name: split.name, reader: reader))
+                self.copies[node, default: []].append(Copy(name: split.name, reader: reader, length: record.length))
                 guard !exchange(&self.hasNotedCopy, with: true) else { continue }
                 self.route.files.advise(
                     "'\(record.path)' is read once, because \([node, reader].nodeList) have the same content there; "
@@ -147,7 +151,7 @@ struct NodeFollowers {
         {
             let own = try self.recognise([known.local], on: node).first
             if own?.isSame == true {
-                let length = FileBookmark(StreamSplit(name: known.local, position: 0))?.record.length
+                let length = Self.record(named: known.local)?.length
                 if other == .shorter || record.length <= length ?? 0 { return .copy(of: known.node) }
                 throw FileSelection.ambiguity(
                     "'\(record.path)' has grown on node \(node), but was read from node \(known.node), which no longer has it"
@@ -158,20 +162,68 @@ struct NodeFollowers {
         return self.rule.judge(record.location, on: node, others: others)
     }
 
+    /// Warns about the copies that gained content of their own, and were rotated before this run.
+    mutating func checkRotatedCopies(of splits: [StreamSplit]) throws(ConnectorError) {
+        guard !self.settings.selection.isPerNode, self.channels.count > 1 else { return }
+        var search = RotatedCopies(splits: splits)
+        let paths = search.readers.keys.sorted()
+        var rotated: [UInt32: [FileRecord]] = [:]
+        for node in self.channels.keys {
+            let replies = try self.withChannel(to: node) { channel throws(ConnectorError) in
+                try channel.send(paths, as: FollowRequest.findRotated)
+            }
+            rotated[node] = replies.flatMap(\.fingerprints).compactMap(Self.record(named:))
+        }
+        for (node, records) in search.unread(among: rotated).sorted(by: { $0.key < $1.key }) {
+            var unread = records
+            // A copy may also be the beginning of a file that has not been rotated yet.
+            for other in self.channels.keys where other != node {
+                let verdicts = try self.recognise(unread.map { FileBookmark(record: $0).name }, on: other)
+                unread = zip(unread, verdicts).filter {
+                    !$1.isSame || search.readers[$0.path]?.contains(other) != true
+                }.map(\.0)
+            }
+            self.warn(ofUnread: unread, on: node)
+        }
+    }
+
+    private func warn(ofUnread records: [FileRecord], on node: UInt32) {
+        self.route.files.warn(
+            records.map {
+                "'\($0.location)' had content on node \(node) that is not read, because the stream reads "
+                    + "'\($0.path)' from another node; \(FileSelection.perNodeAdvice)"
+            }
+        )
+    }
+
+    private static func record(named name: String) -> FileRecord? {
+        FileBookmark(StreamSplit(name: name, position: 0))?.record
+    }
+
     /// Fails if a file that was taken for a copy has content of its own, as logs that start with the same header do.
     private mutating func compareCopies(on node: UInt32, _ fingerprints: ArraySlice<String>) throws(ConnectorError) {
         guard let watched = self.copies[node]?.prefix(fingerprints.count), !watched.isEmpty else { return }
         self.copies[node]?.removeFirst(watched.count)
         let now = self.route.files.clock.now()
+        let removed = zip(watched, fingerprints).compactMap { copy, fingerprint -> FileRecord? in
+            guard fingerprint.isEmpty, copy.differsSince != nil, let first = Self.record(named: copy.name) else {
+                return nil
+            }
+            return copy.length > first.length ? first : nil
+        }
+        self.warn(ofUnread: removed, on: node)
         let present = zip(watched, fingerprints).filter { !$1.isEmpty }
         for (reader, group) in Dictionary(grouping: present, by: \.0.reader) {
             for (index, verdict) in zip(group.indices, try self.recognise(group.map(\.1), on: reader)) {
                 var copy = group[index].0
-                let lengths = [copy.name, group[index].1].map {
-                    FileBookmark(StreamSplit(name: $0, position: 0))?.record.length
+                let current = Self.record(named: group[index].1)
+                // The length of converted content is unknown until it is read.
+                copy.length = (current?.kind == .encoded ? current?.stamp.size : current?.length) ?? 0
+                if verdict.isSame || verdict == .absent && current?.length == Self.record(named: copy.name)?.length {
+                    copy.coveredLength = copy.length
                 }
-                let isCovered = verdict.isSame || verdict == .absent && lengths[0] == lengths[1]
-                copy.differsSince = isCovered ? nil : copy.differsSince ?? now
+                // The other node may rotate its file at another time, or to another name.
+                copy.differsSince = copy.coveredLength == copy.length ? nil : copy.differsSince ?? now
                 guard now - (copy.differsSince ?? now) < Self.differenceMilliseconds else {
                     let path = FileBookmark.path(in: copy.name)
                     throw FileSelection.ambiguity("'\(path)' differs between node \(node) and node \(reader)")

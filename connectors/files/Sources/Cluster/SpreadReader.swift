@@ -24,6 +24,9 @@ final class SpreadReader: FileStreamReader {
     /// The silence of a node after which its files no longer count as read to their ends, and so hold the watermark.
     private static let silenceMilliseconds: Int64 = 2_000
 
+    /// The time after which an unanswered request is reported.
+    private static let warningMilliseconds: Int64 = 10_000
+
     private let following: ClusterFollowing
     private let readsFolders: Bool
     private let wake: @Sendable () -> Void
@@ -136,9 +139,14 @@ final class SpreadReader: FileStreamReader {
     var expectsSplit: Bool { self.sources.contains { $0.status.expectsSplit } }
 
     var warning: String? {
-        self.following.route.files.unloggedWarning
-            ?? self.sources.lazy.compactMap { source in source.status.obstacle.map { "node \(source.node): \($0)" } }
-            .first
+        self.following.route.files.unloggedWarning ?? self.sources.lazy.compactMap(self.obstacle).first
+    }
+
+    private func obstacle(of source: Source) -> String? {
+        guard let askedAt = source.status.askedAt, self.polledAt - askedAt >= Self.warningMilliseconds else {
+            return source.status.obstacle.map { "node \(source.node): \($0)" }
+        }
+        return "node \(source.node) is not responding, so its files are not being read"
     }
 
     var readerCapabilities: ReaderCapabilities {

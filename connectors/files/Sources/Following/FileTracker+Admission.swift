@@ -256,17 +256,8 @@ extension FileTracker {
         let name = RotatedName(PathParts(file.path).name)
         self.warnIfAmbiguous(file, name, sample, home: home)
         let location = candidate.isMatched ? home : file.path
-        var record = FileRecord(
-            path: path,
-            home: home,
-            location: location,
-            inode: file.id.inode,
-            head: sample.headDigest
-        )
+        var record = FileRecord(file, sample, path: path, home: home, location: location)
         record.serial = UInt32(truncatingIfNeeded: scan.wallTime / 1_000 &+ Int64(self.files.count))
-        (record.stamp, record.kind, record.anchor) = (file.stamp, sample.kind, sample.tail)
-        record.generation = sample.generation
-        record.length = sample.tail?.end ?? record.head.end
         record.isActive = candidate.isMatched && sample.kind != .compressed && !name.hasSuffix
         record.isSkipped = self.configuration.startsAtEnd && self.isFirstRun && sample.kind == .compressed
         var tracked = TrackedFile(name: FileBookmark(record: record).name, record: record, state: .present, file: file)

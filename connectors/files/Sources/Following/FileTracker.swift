@@ -107,6 +107,9 @@ struct FileTracker: Sendable {
     /// The assumed maximum duration of a log rotation.
     static let rotationMilliseconds: Int64 = 60_000
 
+    /// The time for which a rotated file must be unchanged beside its successor before it counts as superseded.
+    static let supersededMilliseconds: Int64 = 10_000
+
     let configuration: Configuration
     var files: [TrackedFile] = []
     var indexByName: [String: Int] = [:]
@@ -161,6 +164,7 @@ struct FileTracker: Sendable {
             self.admitFiles(scan, disk)
             if scan.checksEdits { self.checkEdits(scan, disk) }
             self.expire(scan)
+            self.supersedeFiles(scan, disk)
             self.holdFiles()
             self.restFiles(scan)
         }
@@ -400,6 +404,19 @@ struct FileTracker: Sendable {
                 self.markGone(index)
             default: continue
             }
+        }
+    }
+
+    private mutating func supersedeFiles(_ scan: Scan, _ disk: some FileInspector) {
+        for index in self.awake {
+            let file = self.files[index]
+            var since: Int64?
+            if file.state == .present, !file.record.isAtHome {
+                since = file.succeededAt ?? (disk.file(at: file.record.home)?.stamp.size ?? 0 > 0 ? scan.now : nil)
+            }
+            let quiet: Int64 = since.map { scan.now - max($0, file.changedAt ?? $0) } ?? 0
+            self.files[index].succeededAt = since
+            self.files[index].isSuperseded = quiet >= Self.supersededMilliseconds
         }
     }
 

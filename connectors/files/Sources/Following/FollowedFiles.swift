@@ -153,7 +153,9 @@ final class FollowedFiles: Sendable {
     ) -> (settledAt: Int64?, fileCount: Int, byteCount: Int64, named: [TrackedFile?]) {
         self.shared.withLock { shared in
             let named: [TrackedFile?] = names.map { name in
-                shared.indexByName[name].map { shared.files[$0] }.flatMap { $0.state == .gone ? nil : $0 }
+                shared.indexByName[name].map { shared.files[$0] }.flatMap {
+                    $0.state == .gone || $0.isAbandoned ? nil : $0
+                }
             }
             let byteCount: Int64 = shared.files.reduce(0) { $0 &+ $1.record.stamp.size }
             return (shared.snapshot.settledAt, shared.files.count { $0.record.inode != 0 }, byteCount, named)

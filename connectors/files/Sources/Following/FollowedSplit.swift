@@ -35,6 +35,7 @@ struct FollowedSplit {
 
     /// Whether the file has a version that has not been read, which is stored because every tick asks for it.
     private(set) var hasMoreToRead = false
+    private(set) var isSuperseded: Bool = false
     private var isReadable = false
 
     /// The cached split name that encodes the current progress for a checkpoint.
@@ -68,6 +69,7 @@ struct FollowedSplit {
     private mutating func noteVersions() {
         guard let file = self.file else { return }
         self.isReadable = file.isReadable
+        self.isSuperseded = file.isSuperseded
         self.hasMoreToRead = file.isReadable && !file.record.isSkipped && self.drainedVersion != file.version
     }
 

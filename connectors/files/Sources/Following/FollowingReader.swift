@@ -329,7 +329,9 @@ final class FollowingReader: FileStreamReader {
         return self.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
     }
 
-    func isRetired(_ split: Int) -> Bool { self.splits[split].isRetired }
+    func isRetired(_ split: Int) -> Bool {
+        self.splits[split].isRetired || self.splits[split].isSuperseded
+    }
 
     func remove(_ splits: [Int]) { preconditionFailure("a followed file never expires, because it may reappear") }
 

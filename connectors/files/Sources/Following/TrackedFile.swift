@@ -54,6 +54,12 @@ struct TrackedFile: Sendable {
     var isWrittenAfterRotation = false
     var isLegacy = false
 
+    /// The time since which another file at the log's path has had content.
+    var succeededAt: Int64?
+
+    /// Whether the log's writers have moved on to that file, so that this one need not hold back event time.
+    var isSuperseded: Bool = false
+
     /// Whether the content has moved to a backup, and a new file at its old path remains to be reported.
     var isBackup = false
 
@@ -95,6 +101,14 @@ enum ContentMatch {
 
 extension FileRecord {
     private static let sectorBytes: Int64 = 512
+
+    /// Creates the fingerprint of a file's current content.
+    init(_ file: DiskFile, _ sample: ContentSample, path: String, home: String, location: String) {
+        self.init(path: path, home: home, location: location, inode: file.id.inode, head: sample.headDigest)
+        (self.stamp, self.kind, self.anchor) = (file.stamp, sample.kind, sample.tail)
+        self.generation = sample.generation
+        self.length = sample.tail?.end ?? self.head.end
+    }
 
     /// Compares a file on disk with this record's fingerprint.
     ///
