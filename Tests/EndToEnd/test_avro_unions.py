@@ -1,7 +1,9 @@
 """The values of Avro unions keep their branches."""
 import json
 import struct
+import subprocess
 
+import harness
 import test_avro
 from test_avro import MICROS, container, field, long, record
 
@@ -60,6 +62,27 @@ class AvroUnions(test_avro.WithFixtures):
     def test_numbers_keep_their_kind_and_their_digits(self):
         self.assert_copied(["double", "long"], [long(0) + struct.pack("<d", 5), long(1) + long(2**60 + 1)])
         self.assert_copied(["float", "double"], [long(1) + struct.pack("<d", 0.1)])
+
+    def test_a_number_that_may_be_widened_warns_unless_unions_are_named(self):
+        for kinds, value in (["int", "long"], long(7)), (["float", "double"], struct.pack("<f", 1.5)):
+            self.given(kinds, [long(0) + value])
+            self.assertIn(f"'v' has a union of {' and '.join(kinds)}", self.run_sql(f"COPY (FROM 'in.avro') {SINK}").stderr)
+            (self.directory / "out.avro").unlink()
+
+            done = self.run_sql(f"COPY (FROM read_avro('in.avro', unions => 'named')) {SINK[:-1]}, UNIONS 'named')")
+
+            self.assertNotIn("has a union of", done.stderr)
+            self.assert_written([long(0) + value])
+
+    def test_a_dataflow_warns_of_a_number_that_may_be_widened(self):
+        self.given(["int", "long"], [long(0) + long(7)])
+        job = self.write("widen.fl", """(define-dataflow copy (source s (distributed-files "in.avro" :format 'avro))
+            (sink s (distributed-path "widened" :format 'avro :schema "v.avsc")))""")
+
+        done = subprocess.run([harness.WEIR, "run", job], cwd=self.directory, capture_output=True, text=True, check=True,
+                              timeout=harness.WAIT_SECONDS)
+
+        self.assertIn("has a union of int and long", done.stderr)
 
     def test_only_records_that_could_be_confused_have_a_name(self):
         self.given([*DOORS, event("Count", field("by", "int"))], [EVENTS[2], EVENTS[4], long(5) + long(7)])

@@ -29,6 +29,27 @@ extension AvroSchema {
         return schema
     }
 
+    /// The warning for a sink with a union in which a value does not show whether it has the narrow or the wide type.
+    package var widthWarning: String? {
+        guard !self.namesAllBranches else { return nil }
+        let pairs: [(Kind, Kind)] = [(.int, .long), (.float, .double)]
+        for union in self.nodes.indices where self[union].kind == .union {
+            let branches = self[union].children.map { self[$0] }
+            for (narrow, wide) in pairs {
+                guard let first = branches.first(where: { $0.kind == narrow })?.scalarType,
+                    let second = branches.first(where: { $0.kind == wide })?.scalarType,
+                    first == second || (first.isNumeric && second.isNumeric)
+                else { continue }
+                let field = self.nodes.flatMap { Array(zip($0.members, $0.children)) }.first { $0.1 == union }
+                let subject = field.map { "field '\($0.0.name)'" } ?? "schema"
+                return "the Avro \(subject) has a union of \(narrow.rawValue) and \(wide.rawValue), so a value that "
+                    + "was read as one may be written as the other; to keep its branch, set the option unions to "
+                    + "'named' on the Avro source and the sink"
+            }
+        }
+        return nil
+    }
+
     /// Returns the name that the JSON values of a branch carry, or nil if they need none.
     func label(of branch: Int, in union: Int) -> String? {
         let (node, others) = (self[branch], self.nonNullBranches(of: union).filter { $0 != branch })

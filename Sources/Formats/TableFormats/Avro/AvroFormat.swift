@@ -103,6 +103,7 @@ struct AvroFormat: TableFormat {
         // Deflate is the only codec that every reader must support.
         let codec = options.text("compression").flatMap { Self.aliases[$0] ?? AvroCodec(rawValue: $0) } ?? .deflate
         _ = try AvroEncoder(schema, fields: fields)
+        if let text = schema.widthWarning { warnings.report(text, about: "unions") }
         return { () throws(QueryError) in try AvroFileWriter(schema, fields: fields, codec: codec) }
     }
 

@@ -287,6 +287,11 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         guard let schema, id != nil || self.registry == nil else {
             throw QueryError("registry", "the schema registry has no Avro schema at \(self.subject)")
         }
+        if let text = schema.with(unions: self.context.settings.text("unions")).widthWarning,
+            self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(text).inserted })
+        {
+            self.context.warn(text)
+        }
         return AvroMessageEncoder(
             try AvroEncoder(schema, isFramed: id != nil, fields: fields),
             frame: id.map(SchemaFrame.bytes) ?? []
