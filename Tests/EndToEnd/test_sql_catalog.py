@@ -253,6 +253,17 @@ class Catalog(WithCatalog):
 
             self.assertEqual(shown, [2, 0], name)
 
+    def test_only_an_admin_saves_the_catalog(self):
+        for user in "admin", "write", "read":
+            path = self.directory / f"saved-by-{user}.jsonl"
+
+            with unittest.mock.patch.dict(os.environ, WEIR_TOKEN=token(user)):
+                errors = self.weir("data", "save", path).stderr
+
+            status = self.ask(user, "GET", "/v1/snapshot?space=sql%3Acatalog").status
+            self.assertEqual(("sql:catalog" in path.read_text(), "omits the SQL catalog" in errors, status),
+                             (True, False, 200) if user == "admin" else (False, True, 403))
+
     def test_a_mask_does_not_reveal_a_password_that_equals_the_user_name(self):
         database = self.enterContext(Server())
         database.sql(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'; CREATE TABLE t (a int)")

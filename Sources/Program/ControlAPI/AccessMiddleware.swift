@@ -1,3 +1,4 @@
+import CatalogCore
 import Credentials
 import HTTPTypes
 import Hummingbird
@@ -112,7 +113,10 @@ struct AccessMiddleware: RouterMiddleware {
         for grant: TokenGrant
     ) async throws {
         // Internal key spaces (those with no colon in their name) hold program parameters, which may include passwords.
-        let readsInternals = request.uri.queryParameters[values: "space"].contains { !$0.contains(":") }
+        // The catalog has literal credentials, and names that an earlier release derived from passwords.
+        let readsInternals = request.uri.queryParameters[values: "space"].contains {
+            !$0.contains(":") || String($0) == CatalogRows.space
+        }
         let role = readsInternals ? .admin : permission.role
         guard grant.role.includes(role) else {
             throw Problem.insufficientScope(

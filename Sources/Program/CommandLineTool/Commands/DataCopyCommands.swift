@@ -91,26 +91,29 @@ struct SaveDataCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
         return console.reporting {
-            let count = try ObjectURL(self.file).map(self.upload) ?? self.save(to: self.file)
+            let uploaded = try ObjectURL(self.file).map { try self.upload(to: $0, console) }
+            let count = try uploaded ?? self.save(to: self.file, console)
             console.note("saved \(count) rows and items")
             return .done
         }
     }
 
     /// Stages the snapshot in a file, so that a slow bucket does not make the node retain it.
-    private func upload(to url: ObjectURL) throws -> Int {
+    private func upload(to url: ObjectURL, _ console: Console) throws -> Int {
         let object = try self.bucket.folder(url)
         return try StagingDirectory().use { directory in
-            let count = try self.save(to: "\(directory)/data")
+            let count = try self.save(to: "\(directory)/data", console)
             try object.upload(file: "\(directory)/data")
             return count
         }
     }
 
-    private func save(to path: String) throws -> Int {
+    private func save(to path: String, _ console: Console) throws -> Int {
         let file = try SnapshotFile(path)
         defer { file.discard() }
-        if let problem = DataSpace.receive("/v1/snapshot", from: self.address, file.take) { throw problem }
+        if let problem = DataSpace.receive("/v1/snapshot", from: self.address, console: console, file.take) {
+            throw problem
+        }
         guard let count = try file.finish() else {
             throw BackupError("cannot save the data: the node stopped during the transfer; try again")
         }
@@ -138,10 +141,12 @@ enum DataSpace {
     static func receive(
         _ path: String,
         from address: ServerAddress,
+        console: Console? = nil,
         _ take: @escaping ControlClient.Receiver
     ) -> ServerProblem? {
         do {
             let reply = try address.client().send(.get, path, seconds: self.seconds, to: take)
+            for notice in reply.notices { console?.note("warning: \(notice)") }
             return reply.status == 200 ? nil : ServerProblem(reply)
         } catch let error as ClusterError {
             return ServerProblem(status: .undecided, message: "\(error)", isPassing: true)

@@ -1,6 +1,7 @@
 import APIClient
 import CatalogCore
 import ClusterService
+import Credentials
 import DataCore
 import Engine
 import Environment
@@ -31,12 +32,7 @@ struct DataRoutes {
     func add(to router: Router<ControlContext>) {
         router.get("/v1/data") { _, _ in try await self.list() }
         router.delete("/v1/data/:space") { request, _ in try await self.remove(try RequestPath(request).name) }
-        router.get("/v1/snapshot") { request, _ in
-            let spaces = request.uri.queryParameters[values: "space"].map(String.init)
-            return Self.stream(
-                SnapshotLines(of: try await self.data.copy(), spaces: spaces.isEmpty ? nil : Set(spaces))
-            )
-        }
+        router.get("/v1/snapshot") { request, context in try await self.snapshot(request, context) }
         router.post("/v1/snapshot") { request, _ in try await self.restore(request) }
     }
 
@@ -72,6 +68,23 @@ struct DataRoutes {
     }
 
     // MARK: Snapshots
+
+    /// Returns a snapshot, in which only an administrator receives the catalog, because it can contain credentials.
+    private func snapshot(_ request: Request, _ context: ControlContext) async throws -> Response {
+        let spaces = request.uri.queryParameters[values: "space"].map(String.init)
+        let omitted: String? = context.caller.grant?.role.includes(.admin) == false ? CatalogRows.space : nil
+        let store = try await self.data.copy()
+        var response = Self.stream(
+            SnapshotLines(of: store, spaces: spaces.isEmpty ? nil : Set(spaces), omitting: omitted)
+        )
+        if let omitted, spaces.isEmpty, store.bytes[omitted] != nil,
+            let name = HTTPField.Name(ControlClient.noticeHeader)
+        {
+            let notice = "the snapshot omits the SQL catalog; to include it, use a token with the role admin"
+            response.headers[name] = notice.replacing(" ", with: "%20")
+        }
+        return response
+    }
 
     private static func stream(_ lines: SnapshotLines) -> Response {
         let body = ResponseBody { writer in

@@ -44,9 +44,10 @@ struct SnapshotLines: Sendable {
     /// Creates an encoder for the given key spaces.
     ///
     /// If `spaces` is nil, all spaces are included except the internal ones that hold client requests and job state.
-    init(of store: DataStore, spaces: Set<String>?) {
+    init(of store: DataStore, spaces: Set<String>?, omitting omitted: String? = nil) {
         self.store = store
-        self.spaces = store.bytes.keys.filter { spaces?.contains($0) ?? !Self.isPassing($0) }.sorted()
+        self.spaces = store.bytes.keys.filter { $0 != omitted && (spaces?.contains($0) ?? !Self.isPassing($0)) }
+            .sorted()
         self.isWanted = Set(self.spaces)
     }
 
