@@ -89,6 +89,18 @@ class Health(WithHealth):
 
             self.assertNotIn("has the field", errors)
 
+    def test_an_absent_column_is_a_problem_only_if_it_seems_misspelt(self):
+        for field, health in ("unread", []), ("other", ["degraded"]), ("cupon", ["unhealthy"]):
+            path = self.write(f"{field}.jsonl", f'{{"a": 1, "{field}": 2}}\n')
+            program = self.write("absent.sql", f"""CREATE TABLE i (a INT, coupon INT, unread INT) WITH (path = '{path}', follow = true);
+                COPY (SELECT a, coupon FROM i) TO '-' (format = 'json')""")
+
+            command = [harness.WEIR, "run", program, "--until-idle", "200ms"]
+            errors = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+
+            self.assertIn("has the field coupon", errors)
+            self.assertEqual([word for word in ("degraded", "unhealthy") if word in errors], health, errors)
+
     def test_a_failed_job_has_a_health(self):
         program = f"""(define-mapreduce broken :input (distributed-files "{self.write('broken.txt', 'a')}")
           :output (distributed-path "{self.directory}/broken")

@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import Engine
 internal import FluentSyntax
 internal import JobPlan
+internal import JobsCore
 internal import WorkerService
 
 /// A diagnosis of why records do not reach a stream's output, based on the counters of its operators.
@@ -65,8 +66,8 @@ struct FlowDiagnosis {
             + "that reached it"
     }
 
-    /// A description of the fields that the program reads but that are missing from every sampled record.
-    var missingFields: String? {
+    /// A warning about the fields that the program reads but that are missing from every sampled record.
+    var missingFields: HealthWarning? {
         var inputs = self.graph.edges.map { Input($0, StepFlow()) }
         var sampled: [Int] = []
         for (index, found) in self.findings.enumerated() {
@@ -75,8 +76,10 @@ struct FlowDiagnosis {
                 if flow.examined > 0 { sampled.append(edge) }
             }
         }
-        let texts = sampled.compactMap { self.missingFields(on: inputs[$0].edge, inputs[$0].flow, among: inputs) }
-        return texts.isEmpty ? nil : texts.joined(separator: "; ")
+        let found = sampled.compactMap { self.missingFields(on: inputs[$0].edge, inputs[$0].flow, among: inputs) }
+        let severities: [HealthWarning.Severity] = [.problem, .warning, .note]
+        let worst = severities.first { severity in found.contains { $0.severity == severity } }
+        return worst.map { HealthWarning(.mismatch, $0, found.map(\.text).joined(separator: "; ")) }
     }
 
     /// Returns an operator's outgoing edges in the order of their flows, in which a stage's external edges come first.
@@ -100,7 +103,7 @@ struct FlowDiagnosis {
         }
     }
 
-    private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> String? {
+    private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> HealthWarning? {
         var fields = edge.probe?.fields.map(\.name) ?? []
         var records = flow.examined < flow.received ? " in a sample of \(Quantity.exact(flow.examined))" : ""
         var introduction = "the first record has"
@@ -115,8 +118,21 @@ struct FlowDiagnosis {
             fields[index] + (edge.probe.map { " (line \(self.line($0.fields[index].range)))" } ?? "")
         }
         let example = flow.exampleFields.isEmpty ? "" : "; \(introduction) \(flow.exampleFields)"
-        return "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
-            + MissingField.suggestion(for: missing.map { fields[$0] }, examples: flow.exampleFields)
+        let absent = missing.map { fields[$0] }
+        let text =
+            "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
+            + MissingField.suggestion(for: absent, examples: flow.exampleFields)
+        let severity = edge.isExternal ? Self.severity(ofAbsent: absent, undeclared: flow.exampleFields) : .problem
+        return HealthWarning(.mismatch, severity, text)
+    }
+
+    /// Rates absent SQL columns, which are merely optional unless the records have them under other names.
+    private static func severity(ofAbsent columns: [String], undeclared: String) -> HealthWarning.Severity {
+        guard !undeclared.isEmpty else { return .note }
+        let names = undeclared.lowercased().split(separator: ", ").map { String($0) }
+        let isAbbreviated = columns.contains { column in names.contains { $0.hasPrefix(column.lowercased()) } }
+        return isAbbreviated || !MissingField.suggestion(for: columns, examples: undeclared).isEmpty
+            ? .problem : .warning
     }
 
     /// A description of the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.

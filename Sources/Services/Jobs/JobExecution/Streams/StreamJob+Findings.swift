@@ -37,8 +37,10 @@ extension StreamJob {
         )
     }
 
-    /// A description of the fields that the program reads, but that no record of any of its runs has had.
-    var missingFields: String? { self.hasSeenFields.load(ordering: .relaxed) ? nil : self.flowDiagnosis.missingFields }
+    /// A warning about the fields that the program reads, but that no record of any of its runs has had.
+    var missingFields: HealthWarning? {
+        self.hasSeenFields.load(ordering: .relaxed) ? nil : self.flowDiagnosis.missingFields
+    }
 
     private var programHash: UInt64 { CheckpointManifest.hash(self.source.bytes) }
 
@@ -53,7 +55,8 @@ extension StreamJob {
         var hasSeenFields = self.hasSeenFields.load(ordering: .relaxed)
         if self.counters.inputRecords > 0 {
             let missing = self.missingFields
-            let texts = [missing, self.keyProblems(self.flowDiagnosis), self.unitText].compactMap(\.self)
+            if let missing, missing.severity != .note { manifest.warnings.append(missing) }
+            let texts = [self.keyProblems(self.flowDiagnosis), self.unitText].compactMap(\.self)
             manifest.warnings += texts.map { HealthWarning(.mismatch, .problem, $0) }
             hasSeenFields =
                 missing == nil && self.counters.inputRecords > self.counters.rejectedRecords || hasSeenFields
@@ -73,7 +76,7 @@ extension StreamJob {
             let hasWaited = !isBounded && now - (state.firstRecordAt ?? now) >= Self.missingFieldMilliseconds
             return !state.hasReportedMissingFields && state.failure == nil && (state.worker == nil || hasWaited)
         }
-        guard isDue, let text = self.missingFields else { return }
+        guard isDue, let text = self.missingFields?.text else { return }
         self.state.withLock { $0.hasReportedMissingFields = true }
         self.warnings.log(text)
     }

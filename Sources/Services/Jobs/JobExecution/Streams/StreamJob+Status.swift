@@ -107,7 +107,8 @@ extension StreamJob {
         status.recoveryMilliseconds = state.firstRecordAt
         status.operators = self.operators(state.monitor, state.loads)
         let flow = self.flowDiagnosis
-        (status.droppingOperator, status.missingFields) = (flow.droppingOperator, self.missingFields)
+        status.droppingOperator = flow.droppingOperator
+        if let missing = self.missingFields, missing.severity == .problem { status.missingFields = missing.text }
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
         status.uptime = now
         if self.options.store != nil { self.addCheckpoints(to: &status, state, now: now, wall: wall) }
@@ -154,6 +155,7 @@ extension StreamJob {
         let totals = self.totals(state)
         (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(self.endpoints.sources))
         status.warnings = self.warnings.all + (self.counters.inputRecords > 0 ? [] : state.restoredMismatches)
+        if let missing = self.missingFields, missing.severity != .problem { status.warnings.append(missing) }
         if state.viewSchedule?.started.coveredAt != nil, case let time = self.counters.coverage.eventTime,
             time.current == WatermarkTracker.none, time.reachable != WatermarkTracker.none,
             let split = status.slowestSplit
