@@ -135,6 +135,36 @@ class BatchTemporalJoins(WithFixtures):
         self.assertIn("sees only the current rows of 'prices'", self.errors)
 
 
+class NullTimes(WithFixtures):
+    ROWS = "k,ts\n1,2026-01-01 00:00:05\n1,\n"
+    TABLE = "CREATE TABLE {} (k INT {}, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH ({});"
+
+    def test_a_batch_window_warns_unless_its_input_is_filtered(self):
+        table = self.TABLE.format("t", "", f"path = '{self.write('t.csv', self.ROWS)}'")
+        for window, options in ("tumble({}, ts, '1 h')", []), ("session({}, ts, '1 h')", []), (
+                "hop({}, ts, '1 h', '1 h')", ["--workers", "2"]):
+            for rows, warns in ("t", True), ("(FROM t WHERE ts IS NOT NULL)", False):
+                with self.subTest(window=window, rows=rows):
+                    self.assertEqual(self.sql(f"{table} SELECT count(*) FROM {window.format(rows)}", *options), [[1]])
+                    self.assertEqual("omits rows whose time is NULL" in self.errors, warns, self.errors)
+
+    def test_a_batch_temporal_join_warns_of_rows_and_of_versions(self):
+        path = f"path = '{self.write('t.csv', self.ROWS)}'"
+        text = self.TABLE.format("t", "", path) + "{} SELECT t.k FROM t JOIN p FOR SYSTEM_TIME AS OF t.ts ON p.k = t.k"
+        for source in path, TOPIC:
+            with self.subTest(source):
+                self.assertEqual(self.with_fixture(text.format(self.TABLE.format("p", "PRIMARY KEY", source)), "p.csv", self.ROWS), [[1]])
+                self.assertIn("finds no version for rows whose time is NULL", self.errors)
+                self.assertIn("ignores versions", self.errors)
+
+    def test_the_fixture_of_a_stream_fails_unless_it_skips_errors(self):
+        text = self.TABLE.format("t", "", "{}") + "SELECT k FROM t"
+        for source in TOPIC, "path = '/absent/*.csv', follow = true":
+            self.with_fixture(text.format(source), "t.csv", self.ROWS, code=1)
+            self.assertIn("its event time is NULL", self.errors)
+            self.assertEqual(self.with_fixture(text.format(source + ", on_error = 'skip'"), "t.csv", self.ROWS), [[1]])
+
+
 class FlinkTables(WithCommands):
     def test_a_raw_number_warns_and_the_advised_format_has_the_bytes_of_java(self):
         for name, layout, value in ("BIGINT", ">q", -7), ("INT", ">i", -7), ("DOUBLE", ">d", 1.5), ("BOOLEAN", "?", True):

@@ -102,7 +102,9 @@ struct StreamOptions {
         )
         for (name, option) in reference.options {
             let own = connector.traits.aliases[name] ?? Self.name(of: name)
-            guard !Self.ignored.contains(own), own != Fixture.changesOption else { continue }
+            guard !Self.ignored.contains(own), own != Fixture.changesOption, own != Fixture.timedOption else {
+                continue
+            }
             if let value = Self.defaults[own] {
                 guard option.text?.lowercased() == value else { throw option.invalid(name, expected: "'\(value)'") }
             } else if self.table.rest.updateValue(option, forKey: own) != nil {

@@ -83,15 +83,27 @@ package struct Expression: Hashable, Sendable {
 
     /// The details are rare and are stored indirectly, because recursive passes keep many expressions on the stack.
     private indirect enum Details: Sendable {
-        case boxed(TypeDetails)
+        case boxed(TypeDetails, ExternalFunction?)
     }
 
     private var storedDetails: Details?
 
     /// The rest of the type, which equality also ignores.
     package var details: TypeDetails {
-        get { if case .boxed(let details) = self.storedDetails { details } else { TypeDetails() } }
-        set { self.storedDetails = newValue == TypeDetails() ? nil : .boxed(newValue) }
+        get { if case .boxed(let details, _) = self.storedDetails { details } else { TypeDetails() } }
+        set { self.store(newValue, self.observer) }
+    }
+
+    /// A function that sees the computed values and returns them unchanged.
+    ///
+    /// Equality and the optimiser ignore it, so a plan is the same with and without it.
+    package var observer: ExternalFunction? {
+        get { if case .boxed(_, let observer) = self.storedDetails { observer } else { nil } }
+        set { self.store(self.details, newValue) }
+    }
+
+    private mutating func store(_ details: TypeDetails, _ observer: ExternalFunction?) {
+        self.storedDetails = details == TypeDetails() && observer == nil ? nil : .boxed(details, observer)
     }
 
     package var narrow: [NarrowType] { self.details.narrow }
@@ -171,8 +183,12 @@ extension Expression {
 
     /// Replaces each column for which `replacement` returns an expression.
     package func replacingColumns(_ replacement: (Int, SQLType) -> Expression?) -> Expression {
-        if case .column(let id) = self.kind { return replacement(id, self.type) ?? self }
         var copy = self
+        if case .column(let id) = self.kind {
+            copy = replacement(id, self.type) ?? self
+            if let observer = self.observer { copy.observer = observer }
+            return copy
+        }
         copy.arguments = self.arguments.map { $0.replacingColumns(replacement) }
         return copy
     }

@@ -5,12 +5,14 @@ internal import StreamQuery
 /// A bounded input whose records may replace or delete earlier ones.
 protocol ChangeLog: VersionedTable {
     var table: StreamInputTable { get }
+    var warn: @Sendable (String) -> Void { get }
 
     /// Applies the changes of a split in order, and returns the number of records that were skipped.
     func apply(_ split: TableSplit, to rows: inout LatestRows) throws(QueryError) -> Int64
 }
 
 extension ChangeLog {
+    var warn: @Sendable (String) -> Void { self.table.layout.warn }
     var summary: String { self.table.summary }
     var fields: [Field] { self.table.fields }
     var statistics: TableStatistics { self.table.statistics }
@@ -68,6 +70,9 @@ final class LatestRowReader: TableReader {
         var latest = LatestRows(self.log.table, fields: self.fields)
         if let time = self.time { latest.history = try RowHistory(time: time) }
         self.rejectedCount += try self.log.apply(split, to: &latest)
+        if latest.history?.hasNullTime == true {
+            self.log.warn("a temporal join ignores versions of '\(self.log.table.streaming.name)' whose time is NULL")
+        }
         self.consumedBytes += split.weightBytes
         self.latest = latest
     }

@@ -10,6 +10,9 @@ package struct Fixture {
     /// The option by which the records of a file replace or delete earlier ones.
     static let changesOption = "weir.fixture-changes"
 
+    /// The option by which a record without an event time is malformed, as it is in a stream.
+    static let timedOption = "weir.fixture-timed"
+
     /// The options that apply whatever the encoding is.
     private static let generalOptions: Set = [
         "columns", "types", "dtypes", "column_types", "hive_types", "filename", "hive_partitioning", "folders",
@@ -63,6 +66,12 @@ package struct Fixture {
         }
     }
 
+    /// Makes event times mandatory, if the original table, which has a watermark, is read as a stream.
+    package mutating func requireTimes(of table: TableReference, _ formats: StreamFormats) {
+        guard (try? formats.options(of: table))?.isUnbounded == true else { return }
+        self.added.append(Self.timedOption.asQuotedText + " = true")
+    }
+
     /// Returns whether a line has the name of a column as a JSON key or as a field of a header.
     private static func has(_ column: String, _ line: String) -> Bool {
         line.split { "\",;|\t".contains($0) }.contains(column.lowercased()[...])
@@ -98,16 +107,18 @@ extension StreamFormats {
         // A file has its metadata as ordinary fields.
         var plain = reference
         plain.metadata = [:]
-        return FixtureLog(try self.table(plain, opening: open), self.connectors)
+        return FixtureLog(try self.table(plain, opening: open), self.connectors, warn: self.formats.warn)
     }
 }
 
 /// The rows that remain after the records of a fixture have been applied in order.
 private final class FixtureLog: ChangeLog {
     let table: StreamInputTable
+    let warn: @Sendable (String) -> Void
     private let connectors: any ConnectorResolver
 
-    init(_ table: StreamInputTable, _ connectors: any ConnectorResolver) {
+    init(_ table: StreamInputTable, _ connectors: any ConnectorResolver, warn: @escaping @Sendable (String) -> Void) {
+        self.warn = warn
         (self.table, self.connectors) = (table, connectors)
     }
 

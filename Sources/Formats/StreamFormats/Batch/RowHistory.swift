@@ -18,6 +18,9 @@ struct RowHistory {
     private var times = Column(.int64, count: 0)
     private var weights: Column?
 
+    /// Whether a version has been ignored because its time is NULL.
+    private(set) var hasNullTime = false
+
     init(time: Expression) throws(QueryError) { self.time = try Evaluator([time]) }
 
     /// Computes the times of the changes whose rows will be added next.
@@ -41,6 +44,7 @@ struct RowHistory {
         if weight < -1, let last = self.versions[key].last {
             self.versions[key].append((max(DeletionWeight.microseconds(of: weight), last.time), nil))
         }
+        if weight > 0, self.times.isNull(index) { self.hasNullTime = true }
         guard weight > 0, !self.times.isNull(index) else { return }
         let time = self.times.int64s[index]
         var (lower, upper) = (0, self.versions[key].count)

@@ -120,7 +120,14 @@ struct NodeCompiler {
         for argument in expression.arguments.prefix(expression.kind == .inList ? 1 : .max) {
             arguments.append(try self.compile(argument))
         }
-        return try self.node(expression, arguments)
+        return try self.observedNode(expression, arguments)
+    }
+
+    @inline(never)
+    private mutating func observedNode(_ expression: Expression, _ arguments: [Node]) throws(QueryError) -> Node {
+        let node = try self.node(expression, arguments)
+        guard let observer = expression.observer else { return node }
+        return try self.node(Expression(.external(observer), [expression], type: expression.type), [node])
     }
 
     @inline(never) private mutating func node(_ expression: Expression, _ arguments: [Node]) throws(QueryError) -> Node

@@ -14,6 +14,7 @@ package final class RangeEvaluator {
     /// The evaluator of this operation alone, whose columns are the ``variables``.
     private lazy var operation: Evaluator? = {
         var call = self.expression
+        call.observer = nil
         for (column, position) in self.variables.enumerated() {
             call.arguments[position] = .column(column, call.arguments[position].type)
         }
@@ -42,6 +43,10 @@ package final class RangeEvaluator {
     }
 
     @inline(never) private func combine(_ inputs: [ValueRange]) -> ValueRange {
+        // Rows that are all NULL must not be skipped before their observer has seen them.
+        if self.expression.kind == .isNull, self.expression.arguments[0].observer != nil, !inputs[0].mayHaveValues {
+            return ValueRange()
+        }
         let constants = self.variables.compactMap { inputs[$0].constant }
         if constants.count == self.variables.count {
             return self.apply(constants).map { ValueRange(constant: $0) } ?? ValueRange()

@@ -9,6 +9,7 @@ extension Expression {
         for index in result.arguments.indices { result.arguments[index] = result.arguments[index].folded() }
         result = result.simplified()
         if let modifier = self.modifier { result.details.modifier = modifier }
+        if let observer = self.observer { result.observer = observer }
         return result
     }
 

@@ -146,6 +146,8 @@ final class TableScan {
         for filter in remaining where self.shortcuts.usesDictionaries && filter.columns.count == 1 {
             // An earlier filter may guard a fallible one against values for which it is very expensive.
             guard let test = filter.expression, test.isPure, filter === remaining[0] || !test.canFail else { continue }
+            // The test of a dictionary may include a NULL that no row has.
+            guard !test.contains(where: { $0.observer != nil }) else { continue }
             if group.dictionary(of: filter.columns[0], isRejectedBy: filter.rejects) { return false }
         }
         return true

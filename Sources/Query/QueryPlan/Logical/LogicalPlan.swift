@@ -50,6 +50,8 @@ package final class PlanIdentifiers {
     /// Whether a statement has a temporal join, which must choose among equal times in the same way as a stream.
     package var hasVersions = false
 
+    package let nullTimes = NullTimeWarnings()
+
     package init() {}
 
     /// Returns whether the rules of a generation apply, and records that a plan depends on them.

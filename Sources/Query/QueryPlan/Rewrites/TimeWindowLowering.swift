@@ -6,7 +6,13 @@ struct TimeWindowLowering {
     let identifiers: PlanIdentifiers
 
     func lower(_ plan: LogicalPlan, _ windowing: TimeWindowing) -> LogicalPlan {
-        let rows = plan.input.filtered(windowing.time.isNullTest.negated)
+        let column = windowing.time.columnID.map { " on '\(self.identifiers.names[$0])'" } ?? ""
+        let time = self.identifiers.nullTimes.watching(
+            windowing.time,
+            warning:
+                "a window\(column) omits rows whose time is NULL; to accept this, filter its input with IS NOT NULL"
+        )
+        let rows = plan.input.filtered(time.isNullTest.negated)
         let (start, end) = (plan.addedColumns[0], plan.addedColumns[1])
         if windowing.local != nil, case let lag = self.identifiers.makeColumn("lag", .interval),
             let local = LocalWindows(windowing, lag: lag.expression)

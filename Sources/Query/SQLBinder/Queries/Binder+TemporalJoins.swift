@@ -65,7 +65,13 @@ extension Binder {
         // Binding through the parent scope records that the join is lateral.
         time = try bind(ColumnList(), parent: siblings)
         self.context.identifiers.hasVersions = true
-        let hasStarted = Expression(.compare(.lessOrEqual), [versions.start.expression, time], type: .boolean)
+        let warnings = self.context.identifiers.nullTimes
+        let start = warnings.watching(
+            versions.start.expression,
+            warning: "a temporal join ignores versions whose time is NULL"
+        )
+        time = warnings.watching(time, warning: "a temporal join finds no version for rows whose time is NULL")
+        let hasStarted = Expression(.compare(.lessOrEqual), [start, time], type: .boolean)
         return versions.plan.filtered(.all([hasStarted, .less(time, versions.end.expression)]))
             .selecting(relation.plan.columns)
     }

@@ -68,13 +68,15 @@ package struct PlannedDataflow {
         let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.traits.contains(.console)) }
         var options = environment.resources.planning
         options.orderedSinks = Set(lowering.roots.indices.filter { lowering.roots[$0].call.traits.contains(.files) })
+        let warnings: DataWarnings? = limits.warnings
+        lowering.identifiers.nullTimes.deliver { warnings?.report($0, about: $0) }
         var graph = try QueryPlanner.plan(roots, identifiers: lowering.identifiers, options: options)
         (graph.isRepeatable, graph.weighsKeyFilters) = (graph.isRepeatable && lowering.areScansRepeatable, false)
         return PlannedQuery(
             graph: graph,
             destinations: destinations,
             resources: environment.resources,
-            warnings: limits.warnings
+            warnings: warnings
         )
     }
 

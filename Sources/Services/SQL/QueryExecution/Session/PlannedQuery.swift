@@ -73,6 +73,7 @@ struct PlannedQuery {
         options.orderedSinks = Set(
             draft.outputs.enumerated().filter { $1.1?.reference.filePatterns != nil }.map(\.offset)
         )
+        draft.identifiers.nullTimes.deliver(to: formats.warn)
         self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 

@@ -45,7 +45,8 @@ struct LocalDefinitions: StatementComponent {
             guard let path = self.options.fixtures[table: name] else { return statement }
             let original = try self.resolver.makeContext(for: JobDraft()).reference(withKnown: table.options ?? [])
             let columns = table.columns.filter { $0.metadata == nil }.map(\.name.text)
-            let fixture = Fixture(path, for: original, columns: columns, self.streamFormats)
+            var fixture = Fixture(path, for: original, columns: columns, self.streamFormats)
+            if table.watermark != nil { fixture.requireTimes(of: original, self.streamFormats) }
             // The padding keeps the positions of errors.
             let padded =
                 Array(repeating: UInt8(ascii: " "), count: statement.range.lowerBound)

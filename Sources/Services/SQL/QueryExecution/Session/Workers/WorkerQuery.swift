@@ -87,6 +87,7 @@ package enum WorkerQuery {
             let resources = PlannedQuery.Resources(description, isDistributed: true)
             var planned = try PlannedQuery(draft, formats: formats, resources: resources)
             guard WorkerPlan.digest(of: planned.graph) == plan.digest else { throw Self.differentPlan }
+            draft.identifiers.nullTimes.deliver(to: messages.warn)
             let relayed = try Self.joinSinks(of: &planned, tickets: description.sinkTickets)
             var prepared = Self.prepared(planned.makeJob(text: text, at: offset), description, relayedSinks: relayed)
             prepared.messageWarnings = warnings
