@@ -221,7 +221,8 @@ package struct StreamFormats: Sendable {
             settings,
             options,
             layout: layout,
-            stored: stored
+            stored: stored,
+            checked: try self.timedFixture(reference, stored: stored)
         )
     }
 

@@ -23,6 +23,8 @@ package final class StreamInputTable: StreamTable, VersionedTable {
     package let futureLimit: Int64?
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
+    /// The table that batch queries read instead, if it has to reject the same records as a stream.
+    private let checked: (any Table)?
     let layout: MessageLayout
     /// The ranges of a topic that batch queries read, or nil for any other table.
     private let listing: LogTable.Listing?
@@ -43,6 +45,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         _ options: StreamOptions,
         layout: MessageLayout,
         stored: (any Table)?,
+        checked: (any Table)? = nil,
         log: (any LogSource)? = nil
     ) {
         self.summary = summary
@@ -55,7 +58,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         self.futureLimit = options.futureLimit
         self.advancesWhenIdle = options.advancesWhenIdle
         self.layout = layout
-        self.stored = stored
+        (self.stored, self.checked) = (stored, checked)
         self.listing = log.map { LogTable.Listing(layout.waiting($0)) }
         self.ownSource = nil
     }
@@ -67,7 +70,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         self.connector = SQLConnector("view", among: [])
         (self.onError, self.idleAfter, self.futureLimit, self.advancesWhenIdle) = (.fail, nil, nil, false)
         let codec = TextCodec(format: TextFormat(catalog: formats.formats), name: "", summary: streaming.name)
-        (self.layout, self.stored, self.listing) = (MessageLayout([], values: codec), nil, nil)
+        (self.layout, self.stored, self.checked, self.listing) = (MessageLayout([], values: codec), nil, nil, nil)
     }
 
     /// Creates a table with the rows of a database table, which a source other than its connector supplies.
@@ -77,7 +80,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         (self.summary, self.fields, self.streaming, self.ownSource) = (base.summary, base.fields, streaming, source)
         (self.sourceSettings, self.connector, self.onError) = (base.sourceSettings, base.connector, base.onError)
         (self.idleAfter, self.futureLimit, self.advancesWhenIdle) = (nil, nil, false)
-        (self.layout, self.stored, self.listing) = (base.layout, nil, nil)
+        (self.layout, self.stored, self.checked, self.listing) = (base.layout, nil, nil, nil)
     }
 
     package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
@@ -163,7 +166,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
     }
 
     package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
-        try self.stored?.partitions(for: request) ?? []
+        try (self.checked ?? self.stored)?.partitions(for: request) ?? []
     }
 
     package func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
@@ -171,7 +174,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
     }
 
     private func batchTable() throws(QueryError) -> any Table {
-        if let stored = self.stored ?? self.snapshot { return stored }
+        if let stored = self.checked ?? self.stored ?? self.snapshot { return stored }
         let reason = self.streaming.isBounded ? "it contains updates and deletions" : "it is unbounded"
         let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
         throw QueryError("unsupported", message, help: "run the query with --mode stream, or as a materialized view")

@@ -5,7 +5,7 @@ package import SQLBinder
 internal import StreamQuery
 
 extension StreamFormats {
-    /// Returns the fixture of an append-only stream with a watermark, or nil for any other table.
+    /// Returns the fixture of an append-only stream with a watermark for a batch query, or nil for any other table.
     package func timedFixture(_ reference: TableReference, stored: any Table) throws(QueryError) -> (any Table)? {
         guard reference.options[Fixture.timedOption] != nil, let watermark = reference.watermark else { return nil }
         let time = watermark.expression ?? .column(watermark.field, stored.fields[watermark.field].type)

@@ -96,10 +96,10 @@ struct QuerySettings: Hashable, Sendable {
             return table.streaming.isBounded ? table.snapshot ?? table : table
         }
         let stored = try open(reference.tableName == nil ? reference : formats.batchReference(reference))
-        if self.mode != .stream, let fixture = try formats.timedFixture(reference, stored: stored) { return fixture }
-        guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
+        let batch = try formats.timedFixture(reference, stored: stored) ?? stored
+        guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return batch }
         // A table that cannot be read as a stream can still be joined with a stream.
-        return try Self.streamTable(reference, stored: stored, formats) ?? stored
+        return try Self.streamTable(reference, stored: stored, formats) ?? batch
     }
 
     /// Returns a bounded table in the form that a stream reads, or nil if it has no such form.
