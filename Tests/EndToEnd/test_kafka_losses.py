@@ -75,6 +75,19 @@ class KafkaLosses(topic_streams.WithTopics):
     def test_another_worker_notices_a_recreated_topic(self):
         self.recreate_output("", *WORKERS, partition=1)
 
+    def test_a_resumed_stream_notices_a_recreated_topic_and_no_other(self):
+        self.create(**{"in": 1, "out": 1})
+        for number, sink in enumerate(["", ":exactly-once false"]):
+            warnings = []
+            for run in range(3):
+                if run == 2:
+                    broker.delete_topic(self.address, "out")
+                    self.create(out=1)
+                self.produce('a|{"id":1}\n')
+                warnings.append("was recreated" in self.log(COPY.format(sink), *ONCE, "--state", f"state-{number}", *["--resume"][:run]))
+
+            self.assertEqual(warnings, [False, False, True], sink)
+
     def test_a_prefixed_partitioner_places_keys_alike_with_any_number_of_workers(self):
         self.create(**{"in": 1, "out": 7})
         self.produce("".join(f"k{n}|{json.dumps({'id': n})}\n" for n in range(20)))

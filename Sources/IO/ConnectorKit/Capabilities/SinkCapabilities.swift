@@ -25,6 +25,8 @@ package struct SinkCapabilities: Sendable {
     /// Lets each worker prepare its checkpointed records for one commit, with ``DeliveryCapabilities/stage``.
     package var staging: DeliveryStaging?
 
+    package var outputEnds: OutputEnds?
+
     /// Whether a stream writes files under a path.
     package var writesFiles = false
 
@@ -53,6 +55,16 @@ package struct SinkCapabilities: Sendable {
         result.variants = Variants()
         configure(&result)
         return result
+    }
+}
+
+/// The positions that a sink's partitions have reached, which checkpoints store so that a later run notices a loss.
+package struct OutputEnds: Sendable {
+    package let current: @Sendable () -> [Int64]
+    package let restore: @Sendable ([Int64]) -> Void
+
+    package init(current: @escaping @Sendable () -> [Int64], restore: @escaping @Sendable ([Int64]) -> Void) {
+        (self.current, self.restore) = (current, restore)
     }
 }
 

@@ -7,7 +7,16 @@ struct AppendedOffsets: Sendable {
     private var unknown: (partition: Int, offset: Int64)?
     var hasRewound = false
 
-    init(ends: [Int64] = []) { self.ends = ends }
+    /// Whether each partition has received a record since ``takeChangedEnds()``, and a list of those that have.
+    private var isChanged: [Bool]
+    private var changed: [Int] = []
+
+    init(ends: [Int64] = []) { (self.ends, self.isChanged) = (ends, ends.map { _ in false }) }
+
+    mutating func takeChangedEnds() -> [(partition: Int, end: Int64)] {
+        for partition in self.changed { self.isChanged[partition] = false }
+        return exchange(&self.changed, with: []).map { ($0, self.ends[$0]) }
+    }
 
     mutating func add(_ offset: Int64, in partition: Int) {
         guard offset >= 0, self.unknown?.partition != partition || self.unknown?.offset != offset else {
@@ -16,7 +25,11 @@ struct AppendedOffsets: Sendable {
         }
         self.unknown = nil
         guard (0..<TopicDirectory.partitionLimit).contains(partition) else { return }
-        while self.ends.count <= partition { self.ends.append(0) }
+        while self.ends.count <= partition {
+            self.ends.append(0)
+            self.isChanged.append(false)
+        }
+        if !exchange(&self.isChanged[partition], with: true) { self.changed.append(partition) }
         if offset < self.ends[partition] { self.hasRewound = true }
         self.ends[partition] = offset &+ 1
     }

@@ -107,6 +107,8 @@ final class ClientNotices: Sendable {
     /// Returns whether the offsets have moved backwards since the last call.
     func takeRewind() -> Bool { self.state.withLock { exchange(&$0.offsets.hasRewound, with: false) } }
 
+    func takeChangedEnds() -> [(partition: Int, end: Int64)] { self.state.withLock { $0.offsets.takeChangedEnds() } }
+
     /// Stores the delivery report for an acknowledged record.
     func acknowledge(_ offset: Int64, in partition: Int32) {
         self.state.withLock { state in

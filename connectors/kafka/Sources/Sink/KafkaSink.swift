@@ -69,6 +69,7 @@ extension KafkaSink: CapableSink {
         let partitioner = KeyPartitioner(self.configuration)
         return .init {
             $0.probe = self.probe
+            $0.outputEnds = self.witness.outputEnds
             $0.sharing = WriterSharing(join: { _, _ in
                 self.witness.start(self.configuration)
                 return true

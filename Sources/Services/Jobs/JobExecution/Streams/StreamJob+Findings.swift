@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import FluentSyntax
@@ -40,6 +41,13 @@ extension StreamJob {
     /// A warning about the fields that the program reads, but that no record of any of its runs has had.
     var missingFields: HealthWarning? {
         self.hasSeenFields.load(ordering: .relaxed) ? nil : self.flowDiagnosis.missingFields
+    }
+
+    /// The ends of each sink's partitions, under a name that changes if the sink is given another destination.
+    var outputEnds: [(name: String, ends: OutputEnds)] {
+        self.endpoints.sinks.compactMap { name, sink in
+            sink.capabilities.outputEnds.map { ("\(name.rawValue), \(sink.summary)", $0) }
+        }
     }
 
     private var programHash: UInt64 { CheckpointManifest.hash(self.source.bytes) }

@@ -229,6 +229,7 @@ extension StreamRunner {
         manifest.counts = self.job.state.withLock { self.job.totals($0, at: number) }.table
         manifest.warnings = self.job.warnings.all.filter(\.isPermanent)
         self.job.addMismatches(to: &manifest)
+        for (name, ends) in self.job.outputEnds { manifest[endsOf: name] = ends.current() }
         manifest.operators = self.job.stream.operatorShapes
         let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
             !$0.value.isEmpty

@@ -105,6 +105,7 @@ struct StreamRunner {
             let permanent = manifest.warnings.filter(\.isPermanent)
             job.warnings.restore(permanent.isEmpty ? doubts : permanent)
             job.restoreMismatches(from: manifest)
+            for (name, ends) in job.outputEnds { ends.restore(manifest[endsOf: name]) }
             self.hasForgottenSplits = manifest.hasForgottenSplits
         }
         if let text = self.recovery.changedDefinitions {

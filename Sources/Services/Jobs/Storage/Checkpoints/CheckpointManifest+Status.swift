@@ -5,6 +5,9 @@ extension CheckpointManifest {
     private static let warningsRow = "warnings"
     private static let checkRow = "checked"
 
+    /// The number of a sink's partitions whose ends are stored.
+    private static let endLimit: Int = 256
+
     /// The entry of ``stageWatermarks`` that records that ``splits`` omits objects which were read and then removed.
     package static let forgottenEntry = "(forgotten)"
 
@@ -39,6 +42,18 @@ extension CheckpointManifest {
         get { self.counts?[Self.checkRow].flatMap { row in row["program"].map { ($0, row["fields"] == 1) } } }
         set {
             self.counts?[Self.checkRow] = newValue.map { ["program": $0.program, "fields": $0.hasSeenFields ? 1 : 0] }
+        }
+    }
+
+    /// The positions that the partitions of a destination had reached, which must be set after ``counts``.
+    package subscript(endsOf destination: String) -> [Int64] {
+        get {
+            let row: [String: UInt64] = self.counts?["ends of \(destination)"] ?? [:]
+            return (0..<row.count).map { Int64(clamping: row[String($0)] ?? 0) }
+        }
+        set {
+            let ends = newValue.prefix(Self.endLimit).enumerated().map { (String($0), UInt64(clamping: $1)) }
+            self.counts?["ends of \(destination)"] = ends.isEmpty ? nil : Dictionary(uniqueKeysWithValues: ends)
         }
     }
 
