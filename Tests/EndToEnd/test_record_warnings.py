@@ -37,6 +37,40 @@ class RecordWarnings(harness.WithDirectory):
     def test_a_field_that_is_read_before_a_union_must_be_in_that_input(self):
         self.assertIn("no record has the field cents", self.union(SUMS, "(filter :cents)"))
 
+    def test_every_input_of_a_union_needs_the_grouping_key(self):
+        self.write("payments.jsonl", '{"user_id": 1, "ts": 1767225602000, "cents": 500}\n')
+        self.assertIn("no record has the field user", self.union(SUMS))
+        self.assertNotIn("no record has", self.union(f"(filter :pages) {SUMS}"))
+
+    def test_an_extended_input_of_a_union_is_checked(self):
+        own = "(map (lambda (r) (assoc r :z 1)))"
+        self.assertIn("no record has the field cnets", self.union(SUMS.replace("sum :cents", "sum :cnets"), own))
+        self.assertNotIn("the field", self.union(SUMS.replace("sum :cents", "sum :z"), own))
+
+    def test_an_input_of_a_union_that_cannot_be_checked_is_reported(self):
+        log = self.union(SUMS, "(map (lambda (r) (merge r {:z 1})))")
+        self.assertIn("lacks the field pages", log)
+        self.assertNotIn("unhealthy", log)
+
+    def step(self, name, body):
+        return self.log(f"(define-stream-processor p :source {VISITS} :time :ts ({name} (lambda (r) {body})))")
+
+    def test_a_field_with_a_fallback_is_optional(self):
+        for body in "(or (get r :b) (get r :pages))", "(or (get r :pages) (get r :b))", "(let ((x (get r :b))) (if (nil? x) 0 x))":
+            self.assertNotIn("no record has", self.step("map", body))
+
+    def test_a_filter_on_a_misspelt_field_is_reported(self):
+        for body in "(get r :pgaes)", "(not (nil? (get r :pgaes)))", "(> (or (get r :pgaes) 0) 1)":
+            self.assertIn("no record has the field pgaes", self.step("filter", body))
+
+    def test_the_suggested_time_function_converts_digits_and_binds_captured_names(self):
+        program = f"""(define (by k) (lambda (r) (get r k)))
+          (define-stream-processor p :source {VISITS} :time (by :a) {WINDOW.format(":user", ":n (count)")})"""
+        for value in "2026-01-01 00:00:01", "1767225601000", "1767225601", "1767225601.5":
+            self.write("visits.jsonl", json.dumps({"user": 1, "a": value}) + "\n")
+            advice = re.search(r":time \(lambda[^;\n]*\)", self.run_program(program).stderr)[0]
+            self.assertIn("1767225600000", self.log(program.replace(":time (by :a)", advice)))
+
     def test_an_origin_that_a_keyed_stage_loses_can_be_copied_before_it(self):
         stream = f"(define-stream-processor p :source {VISITS} :time :ts {{}} {{}})"
         self.assertIn("(source-file) returns nil", self.log(stream.format("(key-by :user)", ORIGIN)))

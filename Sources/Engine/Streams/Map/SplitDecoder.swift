@@ -71,6 +71,19 @@ enum RecordTimeError: Error {
     case outOfRange(Int64)
     /// The time is a float that cannot be interpreted as milliseconds, such as a fractional number of seconds.
     case fraction(Double)
+    /// The time is a string that holds a number, which `parse-time` does not accept.
+    case numericText(whole: Int64, isInteger: Bool)
+
+    /// Returns the error for a time that is not a number.
+    @inline(never)
+    static func unusable(_ value: Value) -> RecordTimeError {
+        guard value.isText, value.tag.typeName == TypeName.string else { return .wrongType(value.tag.typeName) }
+        let text = value.text.string
+        guard let number = Double(text), let whole = Int64(exactly: number.rounded(.down)) else {
+            return .wrongType(TypeName.string)
+        }
+        return .numericText(whole: whole, isInteger: Int64(text) != nil)
+    }
 
     /// Returns the time if it is in the supported range, and throws otherwise.
     static func check(_ time: Int64) throws(RecordTimeError) -> Int64 {
@@ -98,6 +111,13 @@ enum RecordTimeError: Error {
             let problem = ":time returned \(found), but must return an integer number of milliseconds since 1970"
             guard found == TypeName.string else { return problem }
             return problem + advice("use parse-time to convert a string:") { "(parse-time \($0))" }
+        case .numericText(let whole, let isInteger):
+            let conversion = advice("convert the string to a number:") { body in
+                let number = isInteger ? "(parse-int \(body))" : "(parse-float \(body))"
+                guard let unit = TimeUnit(seemingOf: whole) else { return number }
+                return unit.milliseconds(of: isInteger || unit == .seconds ? number : "(round \(number))")
+            }
+            return Self.wrongType(TypeName.string).reason(for: nil) + conversion
         case .fraction(let time):
             let problem = "invalid event time \(time): expected milliseconds since 1970"
             guard let whole = Int64(exactly: time.rounded(.down)), TimeUnit(seemingOf: whole) == .seconds else {

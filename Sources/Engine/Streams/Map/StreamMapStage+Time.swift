@@ -35,7 +35,7 @@ extension StreamMapStage {
         switch value.tag {
         case .integer: return try RecordTimeError.check(value.integer)
         case .float: return try RecordTimeError.check(value.float)
-        default: throw RecordTimeError.wrongType(value.tag.typeName)
+        default: throw RecordTimeError.unusable(value)
         }
     }
 }

@@ -222,7 +222,18 @@ extension StreamDefinition {
 extension Closure {
     /// The name of the first parameter and the text of the body.
     var printedParts: (parameter: String, body: String)? {
-        self.lambda.parameters.first.map { ($0.name, ExpressionPrinter().text(self.lambda.body)) }
+        self.lambda.parameters.first.map { ($0.name, self.printedBody) }
+    }
+
+    /// The text of the body, inside a `let` that binds the captured variables.
+    private var printedBody: String {
+        let body = ExpressionPrinter().text(self.lambda.body)
+        let bindings = zip(self.lambda.captured, self.captured).map { variable, value -> String in
+            guard case .function(let closure) = value else { return "(\(variable.name) \(value.sourceText))" }
+            let parameters = closure.lambda.parameters.map(\.name).joined(separator: " ")
+            return "(\(variable.name) (lambda (\(parameters)) \(closure.printedBody)))"
+        }
+        return bindings.isEmpty ? body : "(let (\(bindings.joined(separator: " "))) \(body))"
     }
 }
 

@@ -127,7 +127,7 @@ private struct FieldFinder {
 }
 
 /// A field read such as `(get record :field)`, or an equivalent form.
-private struct FieldRead {
+struct FieldRead {
     let name: String
     let absentValue: Constant
 

@@ -39,7 +39,10 @@ package struct StepProbe: Sendable {
     package static let fieldLimit = 64
 
     /// The fields that the map reads without a default.
-    package let fields: [ProjectedField]
+    package private(set) var fields: [ProjectedField]
+
+    /// How the map and the `:time` function use the fields.
+    package let uses: FieldUses
 
     /// The names of the fields from which the event time is computed, which are the first of ``fields``.
     package let timeFields: [String]
@@ -48,7 +51,10 @@ package struct StepProbe: Sendable {
     package let time: (parameter: String, body: String)?
 
     /// The names of the ``fields`` that are read only after a union, so that any of its inputs may supply them.
-    package internal(set) var sharedFields: Set<String> = []
+    package private(set) var sharedFields: Set<String> = []
+
+    /// The names of the fields that the steps before a union set.
+    package private(set) var computedFields: Set<String> = []
 
     /// The steps of a processor, or the `:map` of a streaming job.
     package let steps: [Step]
@@ -66,6 +72,7 @@ package struct StepProbe: Sendable {
         let others = map.expectedFields.filter { field in !times.contains { $0.name == field.name } }
         self.fields = Array((times + others).prefix(Self.fieldLimit))
         self.timeFields = times.prefix(Self.fieldLimit).map(\.name)
+        self.uses = FieldUses(inlined.map { [WholeMap($0), map] } ?? [map])
         self.time = time?.printedParts
         self.steps = trace?.steps ?? [Step(name: ":map", range: map.closure.lambda.range, drops: true)]
         guard let function = trace?.function, self.steps.count(where: \.drops) > 1,
@@ -75,5 +82,15 @@ package struct StepProbe: Sendable {
             return
         }
         self.trace = Inliner.inlined(function, role: "map", in: Inliner.Context(parameters: parameters)).closure
+    }
+
+    /// Adapts the probe to an input of a union, where `own` is the function of the steps that precede the union.
+    mutating func joinUnion(after own: WholeMap) {
+        let known = Set(self.fields.map(\.name)).union(self.uses.guarded)
+        let inherited = self.uses.reads.filter { !known.contains($0.name) }
+        self.fields = Array((self.fields + inherited).prefix(Self.fieldLimit))
+        let before = FieldUses([own])
+        self.sharedFields = Set(self.fields.map(\.name)).subtracting(before.reads.map(\.name) + self.timeFields)
+        self.computedFields = before.written
     }
 }

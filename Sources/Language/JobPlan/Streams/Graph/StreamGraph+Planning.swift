@@ -24,10 +24,9 @@ extension StreamPlan {
                 trace: edge.trace,
                 parameters: options.parameters
             )
-            if let own = edge.ownMap, let probe = graph.edges[index].probe {
-                let fields = WholeMap(Inliner.inlined(own, role: "map", in: context).closure).expectedFields
-                graph.edges[index].probe?.sharedFields = Set(probe.fields.map(\.name)).subtracting(
-                    fields.map(\.name) + probe.timeFields
+            if let own = edge.ownMap {
+                graph.edges[index].probe?.joinUnion(
+                    after: WholeMap(Inliner.inlined(own, role: "map", in: context).closure)
                 )
             }
             guard case .source(let source) = edge.producer else { continue }

@@ -20,6 +20,13 @@ struct FlowDiagnosis {
 
     private typealias Input = (edge: StreamGraph.Edge, flow: StepFlow)
 
+    private enum Absence {
+        case harmless
+        /// Another input of the union may have the field, but is not sampled for it.
+        case uncertain
+        case fault
+    }
+
     /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
@@ -89,18 +96,35 @@ struct FlowDiagnosis {
         return edges.filter { self.graph.edges[$0].isExternal } + edges.filter { !self.graph.edges[$0].isExternal }
     }
 
-    /// Returns whether another input of an edge's union has a field, or may have it.
-    private func unionSupplies(_ name: String, to edge: StreamGraph.Edge, among inputs: [Input]) -> Bool {
-        guard edge.probe?.sharedFields.contains(name) == true else { return false }
-        return inputs.contains { other, flow in
-            guard other.union == edge.union else { return false }
-            guard flow.received > 0 else { return !self.isBounded }
-            // The records that an input's own steps compute are not sampled.
-            guard flow.examined > 0, let index = other.probe?.fields.firstIndex(where: { $0.name == name }) else {
-                return true
+    /// Rates the absence of a field from the sampled records of an edge.
+    private func absence(of name: String, on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> Absence
+    {
+        guard let probe = edge.probe else { return .fault }
+        let uses = probe.uses
+        let hasAlternative = uses.alternatives[name, default: []].contains { Self.hasSeen($0, probe, flow) == true }
+        // A filter that drops every record may test a misspelt field, even if it allows for nil.
+        let isSuspect = flow.passed == 0 && uses.filtered.contains(name)
+        if hasAlternative || (uses.guarded.contains(name) && !isSuspect) { return .harmless }
+        guard probe.sharedFields.contains(name), flow.passed == 0 || !uses.keys.contains(name) else { return .fault }
+        var result = Absence.fault
+        for (other, sample) in inputs where other.union == edge.union {
+            guard sample.received > 0 else {
+                if self.isBounded { continue }
+                return .harmless
             }
-            return flow.seenFields & 1 << index != 0
+            let isSeen = Self.hasSeen(name, other.probe, sample)
+            let isComputed = other.probe?.computedFields.contains(name) == true
+            if isSeen ?? isComputed { return .harmless }
+            if isSeen == nil { result = .uncertain }
         }
+        return result
+    }
+
+    /// Returns whether a sampled record has a field, or nil if the sample cannot tell.
+    private static func hasSeen(_ name: String, _ probe: StepProbe?, _ flow: StepFlow) -> Bool? {
+        guard let index = probe?.fields.firstIndex(where: { $0.name == name }) else { return nil }
+        if flow.seenFields & 1 << index != 0 { return true }
+        return flow.examined > 0 ? false : nil
     }
 
     private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> HealthWarning? {
@@ -111,14 +135,21 @@ struct FlowDiagnosis {
             fields = self.external?.expectedFields(of: source) ?? []
             (records, introduction) = (" of \(self.graph.sources[source].name)", "the undeclared fields include")
         }
-        let missing = fields.indices.prefix(StepProbe.fieldLimit).filter { flow.seenFields & 1 << $0 == 0 }
-            .filter { !self.unionSupplies(fields[$0], to: edge, among: inputs) }.prefix(Self.fieldLimit)
+        let unseen = fields.indices.prefix(StepProbe.fieldLimit).filter { flow.seenFields & 1 << $0 == 0 }
+        let rated = Dictionary(grouping: unseen) { self.absence(of: fields[$0], on: edge, flow, among: inputs) }
+        let reported: [Int] = rated[.fault] ?? rated[.uncertain] ?? []
+        let missing = reported.prefix(Self.fieldLimit)
         guard !missing.isEmpty else { return nil }
         let names = missing.map { index in
             fields[index] + (edge.probe.map { " (line \(self.line($0.fields[index].range)))" } ?? "")
         }
         let example = flow.exampleFields.isEmpty ? "" : "; \(introduction) \(flow.exampleFields)"
         let absent = missing.map { fields[$0] }
+        guard rated[.fault] != nil else {
+            let list = names.joined(separator: " or ")
+            let doubt = "one input of a union lacks the field \(list), and another cannot be checked for it"
+            return HealthWarning(.mismatch, .note, doubt + example)
+        }
         let text =
             "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
             + MissingField.suggestion(for: absent, examples: flow.exampleFields)
