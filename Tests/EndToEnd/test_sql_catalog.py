@@ -253,6 +253,30 @@ class Catalog(WithCatalog):
 
             self.assertEqual(shown, [2, 0], name)
 
+    def test_only_an_admin_sees_the_credentials_in_parameters(self):
+        ordinary = {"key": "id", "page": "http://127.0.0.1/?page=2", "session-gap": "5m"}
+        given = ordinary | {"cookie": PASSWORD, "url": f"http://127.0.0.1/?api_key={PASSWORD}"}
+        job = self.submit("given.fl", " ".join(f'(param "{name}")' for name in given),
+                          *(word for name, value in given.items() for word in ("-D", f"{name}={value}")))
+
+        admin, reader = (self.ask(user, "GET", f"/v1/jobs/{job}/program").json for user in ("admin", "read"))
+
+        self.assertEqual((admin["args"], admin["secrets"]), (given, []))
+        self.assertEqual((reader["args"], reader["secrets"]), (ordinary, ["cookie", "url"]))
+
+    def test_only_an_admin_sees_the_credentials_in_expressions(self):
+        text = """(define password "HUSH") (define given (param "password" "HUSH")) (define fields {"Cookie" "sid=HUSH"})
+                  (define options {:key "plain" :session "plain"})
+                  (define (fetch)
+                    (http-get (str "http://127.0.0.1/?api_key=" "HUSH") :query {:key "HUSH" :page "plain"}
+                              :headers {"Authorization" (str "Bearer " "HUSH") "Cookie" ["HUSH"] "Accept" "plain"})) 1"""
+        path = f"/v1/jobs/{self.submit('literals.fl', text)}/program"
+
+        admin, reader = (self.ask(user, "GET", path).json["source"] for user in ("admin", "read"))
+
+        self.assertEqual(admin, text)
+        self.assertEqual([reader.count(word) for word in ("HUSH", '"plain"', '"password"')], [0, 4, 1])
+
     def test_only_an_admin_saves_the_catalog(self):
         for user in "admin", "write", "read":
             path = self.directory / f"saved-by-{user}.jsonl"

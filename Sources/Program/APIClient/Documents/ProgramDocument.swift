@@ -15,14 +15,14 @@ package struct ProgramDocument: Encodable {
     /// Creates the document.
     ///
     /// Parallelism is omitted unless `hasStream` is true, because for a batch job the node, not the user, may have
-    /// chosen it.
-    package init(_ program: JobSubmission, hasStream: Bool) {
+    /// chosen it. The parameters named in `hidden` are treated as secret too.
+    package init(_ program: JobSubmission, hasStream: Bool, hiding hidden: [String] = []) {
         let parameters = program.visibleParameters
-        self.secrets = parameters.secrets
+        self.secrets = parameters.secrets + hidden.filter { parameters.values[$0] != nil }
         self.submission = SubmissionDocument(
             source: program.source,
             name: program.name,
-            args: parameters.values,
+            args: parameters.values.filter { !hidden.contains($0.key) },
             program.settings
         )
         if !hasStream { self.submission.parallelism = nil }

@@ -26,10 +26,15 @@ struct MetricRoutes {
             let job = try await self.job(try context.parameters.require("id"))
             let hasStream = self.runtime.definesStream(job.program)
             var program = job.program.withoutSecretsInSource
+            var hidden: [String] = []
             if context.caller.grant?.role.includes(.admin) == false {
                 program.source = SubmittedSource.withoutCredentials(program.source, isSQL: program.isSQL)
+                for (name, value) in program.parameters
+                where SubmittedSource.isCredential(parameter: name, value: value) {
+                    hidden.append(name)
+                }
             }
-            return try Response.json(ProgramDocument(program, hasStream: hasStream))
+            return try Response.json(ProgramDocument(program, hasStream: hasStream, hiding: hidden))
         }
         router.get("/v1/jobs/:id/history") { _, context in
             let job = try await self.job(try context.parameters.require("id"))

@@ -23,35 +23,76 @@ extension SubmittedSource {
         }
     }
 
+    /// Returns whether only administrators may see the value of a job's parameter.
+    package static func isCredential(parameter name: String, value: String) -> Bool {
+        WebCredentials.isCredential(name: name) || WebCredentials.hasScheme(value)
+            || WebCredentials.areContained(in: value, ofOption: name)
+    }
+
     /// Masks the URLs and options with credentials in FluentAI, in which a stored table has become a connector's call.
     private static func masking(_ program: [UInt8]) -> [UInt8] {
-        var ranges: [Range<Int>] = []
-        var pending = [(items: Reader.read(SourceFile(name: "", bytes: program)).forms, parent: "", isMap: false)]
-        while let (items, parent, isMap) = pending.popLast() {
-            var name = ""
-            for (index, item) in items.enumerated() {
-                let option = exchange(&name, with: "")
-                switch item.kind {
-                case .keyword(let word): name = word
-                case .string(let key) where isMap && index.isMultiple(of: 2): name = key
-                case .string(let text):
-                    let qualified = isMap ? "\(parent).\(option)" : option
-                    guard
-                        Secret.isSecret(option, value: text)
-                            || WebCredentials.areContained(in: text, ofOption: qualified)
-                    else { continue }
-                    ranges.append(item.range.start..<item.range.end)
-                case .map(let inner): pending.append((inner, option, true))
-                case .list(let inner), .vector(let inner): pending.append((inner, "", false))
-                case .quote(let inner): pending.append(([inner], "", false))
-                default: break
-                }
-            }
-        }
+        let ranges = CredentialScope.ranges(in: Reader.read(SourceFile(name: "", bytes: program)).forms)
         var masked = program
         for range in ranges.sorted(by: { $0.lowerBound > $1.lowerBound }) {
             masked.replaceSubrange(range, with: "\"\(Secret.mask)\"".utf8)
         }
         return masked
+    }
+}
+
+/// The items between a pair of brackets in FluentAI, with what the enclosing forms reveal about them.
+private struct CredentialScope {
+    let items: [SyntaxNode]
+
+    /// The name of the nearest enclosing option, map entry or definition.
+    let parent: String
+    let isMap: Bool
+
+    /// Whether the items are part of a credential.
+    let isSecret: Bool
+
+    /// Returns the ranges of the string literals that hold credentials.
+    static func ranges(in forms: [SyntaxNode]) -> [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        var pending = [CredentialScope(items: forms, parent: "", isMap: false, isSecret: false)]
+        while let scope = pending.popLast() { ranges += scope.scan(deferringTo: &pending) }
+        return ranges
+    }
+
+    private func scan(deferringTo pending: inout [CredentialScope]) -> [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        var (head, name, isRestSecret) = ("", "", self.isSecret)
+        for (index, item) in self.items.enumerated() {
+            let option = exchange(&name, with: "")
+            let isSecret = isRestSecret || self.isCredential(option, value: "")
+            let parent = option.isEmpty ? self.parent : option
+            switch item.kind {
+            case .keyword(let word): name = word
+            case .symbol(let word) where index == 0: head = word
+            case .symbol(let word) where index == 1 && head == "define": name = word
+            case .string(let key) where self.isMap && index.isMultiple(of: 2): name = key
+            case .string(let key) where index == 1 && head == "param": name = key
+            case .string(let text):
+                if head == "str" || head == "format", WebCredentials.mayFollow(text) { isRestSecret = true }
+                if isSecret || isRestSecret || self.isCredential(option, value: text) {
+                    ranges.append(item.range.start..<item.range.end)
+                }
+            case .map(let inner):
+                pending.append(CredentialScope(items: inner, parent: parent, isMap: true, isSecret: isSecret))
+            case .list(let inner), .vector(let inner):
+                pending.append(CredentialScope(items: inner, parent: parent, isMap: false, isSecret: isSecret))
+            case .quote(let inner):
+                pending.append(CredentialScope(items: [inner], parent: parent, isMap: false, isSecret: isSecret))
+            default: break
+            }
+        }
+        return ranges
+    }
+
+    private func isCredential(_ name: String, value: String) -> Bool {
+        if Secret.isSecret(name, value: value) { return true }
+        if SubmittedSource.isCredential(parameter: name, value: value) { return true }
+        let isRequestField = self.isMap && (self.parent == "headers" || self.parent == "query")
+        return isRequestField && WebCredentials.isCredential(name[...], value[...])
     }
 }

@@ -8,6 +8,11 @@ enum WebCredentials {
     ]
     private static let words: Set<Substring> = ["appid", "hmac", "pass", "sid", "sig"]
 
+    /// The last words that mark a credential even outside a request, where `key` and `session` have ordinary meanings.
+    private static let lastWords = [
+        "auth", "authentication", "cookie", "cookies", "jwt", "pwd", "access-key", "auth-key",
+    ]
+
     /// The words that mark a key as an identifier of data.
     private static let publicWords = ["idempotency", "partition", "routing", "sort", "primary", "message", "cache"]
 
@@ -59,9 +64,28 @@ enum WebCredentials {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    private static func isCredential(_ name: Substring, _ value: Substring) -> Bool {
+    /// Returns whether the name of a variable, parameter or option suggests a credential.
+    static func isCredential(name: String) -> Bool {
+        let words: [Substring] = name.lowercased().split { !$0.isLetter }
+        let hyphenated: String = "-" + words.joined(separator: "-")
+        return self.lastWords.contains { hyphenated.hasSuffix("-" + $0) }
+    }
+
+    /// Returns whether a value starts with an HTTP authentication scheme.
+    static func hasScheme(_ value: String) -> Bool {
+        ["bearer ", "basic "].contains(where: value.lowercased().hasPrefix)
+    }
+
+    /// Returns whether a string that is concatenated to `text` may be part of a credential.
+    static func mayFollow(_ text: String) -> Bool {
+        let start = text.hasPrefix("&") ? "http://?" : "http://"
+        return self.hasScheme(text) || self.areContained(in: "\(start)\(text)x", ofOption: "")
+    }
+
+    /// Returns whether a header or a field of a query holds a credential.
+    static func isCredential(_ name: Substring, _ value: Substring) -> Bool {
         let name = name.lowercased()
-        if Secret.isSecret(name) || ["bearer ", "basic "].contains(where: value.lowercased().hasPrefix) { return true }
+        if Secret.isSecret(name) || self.hasScheme(String(value)) { return true }
         if self.publicWords.contains(where: { name.contains($0) }) { return false }
         let words = name.split { !$0.isLetter }
         if words.contains(where: { word in self.words.contains(word) || self.endings.contains { word.hasSuffix($0) } })
