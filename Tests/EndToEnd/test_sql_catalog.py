@@ -170,7 +170,7 @@ class Catalog(WithCatalog):
             CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id = 1 OR to_timestamp(id) < now() -- all
             ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM orders ORDER BY id DESC LIMIT 1""")
         self.assertEqual(self.sql.query("TABLE w"), [("2",)])
-        for text in ("changes to 'orders'", "rows do not expire", "ORDER BY", "only with REFRESH"):
+        for text in ("changes to 'orders'", "rows do not expire", "ORDER BY", "only with REFRESH", "to follow them, read"):
             self.assertEqual(sum(text in notice.message for notice in self.sql.notices), 1, text)
         self.sql.run("DROP TABLE log CASCADE")
 

@@ -205,6 +205,64 @@ class Addresses(WithDatabase):
         self.becomes("daily", "70")
         self.until(lambda: self.server.sql("SELECT database FROM pg_replication_slots") == ["copy"], "the old slot is dropped")
 
+    def bounded(self, url):
+        self.run_all(f"CREATE SECRET {self.schema} AS '{url}'",
+                     f"CREATE TABLE c WITH (connector = 'postgres', url = SECRET {self.schema}, table_name = 'b')")
+
+    def move(self, url):
+        self.sql.notices.clear()
+        self.sql.run(f"CREATE OR REPLACE SECRET {self.schema} AS '{url}'")
+
+    def test_only_the_password_of_a_connection_string_is_ignored(self):
+        self.create_copy()
+        text = f"host=127.0.0.1 port={self.server.port} user=postgres password=''{{}}'' dbname={{}}"
+        self.bounded(text.format("first one", "postgres"))
+        self.view("m", "SELECT v FROM c")
+
+        self.move(text.format("second one", "postgres"))
+        self.assertEqual(self.sql.notices, [])
+        self.move(text.format("second one", "copy"))
+
+        self.becomes("m", "70")
+
+    def test_a_batch_view_follows_the_user_of_its_table(self):
+        self.server.sql("CREATE ROLE trusted SUPERUSER LOGIN; CREATE SCHEMA trusted; CREATE TABLE trusted.b (LIKE b)")
+        self.server.sql("INSERT INTO trusted.b VALUES (1, 70)")
+        self.bounded(self.server.url())
+        self.view("m", "SELECT v FROM c")
+
+        self.move(self.server.url(user="trusted"))
+        self.becomes("m", "70")
+        self.sql.run("ALTER TABLE c SET (user = 'postgres')")
+
+        self.becomes("m", "10")
+
+    def test_reads_warn_until_the_new_address_has_been_read(self):
+        self.bounded(self.server.url())
+        self.view("m", "SELECT v FROM c")
+        self.view("above", "SELECT sum(v) FROM m")
+
+        self.move(self.server.url("absent"))
+        self.until(lambda: all("old address" in self.read(view) for view in ("m", "above")), "both views warn")
+        self.assertIn("old address", self.status("m", "error"))
+        self.move(self.create_copy())
+
+        self.becomes("m", "70")
+        self.becomes("above", "70")
+
+    def test_a_stream_keeps_its_rows_if_its_lookup_table_moves(self):
+        self.bounded(self.server.url())
+        self.append("t", (1, 1))
+        self.sql.run(self.table())
+        self.view("m", "SELECT sum(c.v) FROM t JOIN c ON k = id")
+        self.server.sql("CREATE DATABASE copy")
+        self.server.sql("CREATE TABLE b (id int PRIMARY KEY, v int, w int, day date); INSERT INTO b VALUES (1, 10)", "copy")
+
+        self.move(self.server.url("copy"))
+        self.append("t", (1, 1))
+
+        self.assertEqual(self.fresh("m"), [(20,)])
+
 
 class Choices(WithDatabase):
     def captures(self):

@@ -47,6 +47,9 @@ package final class PlanIdentifiers {
     /// The name and the key's field indexes of each external table that has a primary key.
     package var primaryKeys: [ObjectIdentifier: (table: String, fields: [Int])] = [:]
 
+    /// The names that identify bounded tables in the state of a stream, in place of their summaries.
+    package var lookupNames: [ObjectIdentifier: String] = [:]
+
     /// Whether a statement has a temporal join, which must choose among equal times in the same way as a stream.
     package var hasVersions = false
 

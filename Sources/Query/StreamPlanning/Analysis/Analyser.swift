@@ -55,7 +55,7 @@ final class Node {
 final class Analyser {
     let identifiers: PlanIdentifiers
     let rewritten: RewrittenStream
-    let lineage = Lineage()
+    let lineage: Lineage
     private(set) var definitions: [Int: Node] = [:]
     private var staticPlans: [Int: Bool] = [:]
     private var lastNumber = 0
@@ -87,6 +87,7 @@ final class Analyser {
     var keyChecks: [(table: ObjectIdentifier, plan: LogicalPlan)] = []
 
     init(_ rewritten: RewrittenStream, identifiers: PlanIdentifiers, rules: Rules) {
+        self.lineage = Lineage(lookupNames: identifiers.lookupNames)
         self.rules = rules
         self.rewritten = rewritten
         self.identifiers = identifiers

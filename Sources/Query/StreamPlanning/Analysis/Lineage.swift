@@ -15,6 +15,7 @@ final class Lineage {
         let masked: String
     }
 
+    private let lookupNames: [ObjectIdentifier: String]
     private var descriptions: [Int: Description] = [:]
     private var recordedPlans: Set<Int> = []
 
@@ -22,6 +23,12 @@ final class Lineage {
     ///
     /// Longer ones are truncated and end with a digest.
     private static let lengthLimit = 120
+
+    init(lookupNames: [ObjectIdentifier: String]) { self.lookupNames = lookupNames }
+
+    func name(of table: any Table) -> String {
+        (table as? any StreamTable)?.streaming.name ?? self.lookupNames[ObjectIdentifier(table)] ?? table.summary
+    }
 
     func exact(_ value: Expression) -> String {
         Self.shortened(Signature.text(value) { self.descriptions[$0]?.exact ?? "?" })
@@ -127,7 +134,7 @@ final class Lineage {
     func record(_ plan: LogicalPlan) {
         switch plan.operation {
         case .scan(let table, let fields):
-            let (name, declared) = ((table as? any StreamTable)?.streaming.name ?? table.summary, table.fields)
+            let (name, declared) = (self.name(of: table), table.fields)
             for (column, field) in zip(plan.columns, fields) {
                 self.set(column, "\(name).\(declared[field].name)".lowercased())
             }

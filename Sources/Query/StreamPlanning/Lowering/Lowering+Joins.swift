@@ -120,7 +120,7 @@ extension Lowering {
         var tables: [String] = []
         lookup.forEach { plan in
             if case .scan(let table, _) = plan.operation {
-                tables.append((table as? any StreamTable)?.streaming.name ?? table.summary)
+                tables.append(self.analyser.lineage.name(of: table))
             }
             if case .shared(let shared) = plan.operation { tables.append(shared.name) }
         }

@@ -51,6 +51,9 @@ extension Generation {
         set { self.notes["outdated"] = newValue ? "" : nil }
     }
 
+    /// The note on a generation of a batch view that has read an address which a table no longer has.
+    package static let oldAddressNote = "old-address"
+
     /// Whether the first generation of a view has failed, and is about to be discarded together with it.
     package var hasFailed: Bool { self.flag("failed-at") }
 
@@ -109,6 +112,12 @@ extension CatalogState {
         }
         if self[root] == nil { try self.checkLimits(root, bytes: 0, limit: 0) }
         for step in deployment.steps { self.perform(step, isRoot: step.key == root) }
+    }
+
+    /// Returns the view itself or one below it, if that still has the rows from the old address of a table.
+    package func viewWithOldAddress(from view: StoredObject) -> StoredObject? {
+        let candidates: [StoredObject] = [view] + self.ancestors(of: view)
+        return candidates.first { $0.current?.notes[Generation.oldAddressNote] != nil }
     }
 
     /// Restarts the streaming views and the captures that use a secret from their checkpoints.

@@ -154,6 +154,7 @@ final class ViewManifests: Sendable {
                 HealthWarning(.changedDefinitions, .problem, text + "; ALTER MATERIALIZED VIEW … REBUILD repeats it")
             )
         }
+        if let moved = view.oldAddressWarning(in: catalog) { warnings.append(moved) }
         if let overdue = view.overdueRefresh(now: SystemWallClock().millisecondsSince1970) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.manifest.viewInput.loss(since: generation.originalInput)
@@ -237,6 +238,14 @@ extension StoredObject {
         else { return nil }
         let text =
             "its refresh has not ended after \((now - pending.createdAt) / 1_000) s; weir.views names its pending_job"
+        return HealthWarning(.stale, .warning, text)
+    }
+
+    /// Returns a warning if the rows come from the old address of a table, directly or through another view.
+    func oldAddressWarning(in catalog: CatalogState?) -> HealthWarning? {
+        guard let moved = catalog?.viewWithOldAddress(from: self) else { return nil }
+        let subject = moved.key == self.key ? "it" : "its input '\(moved.name)'"
+        let text = "\(subject) has the rows from the old address of a table until a refresh has completed"
         return HealthWarning(.stale, .warning, text)
     }
 

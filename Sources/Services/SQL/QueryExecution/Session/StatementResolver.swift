@@ -165,6 +165,9 @@ final class StatementResolver: StatementComponent, TableResolver {
                 table = try self.currentRows(of: table) ?? table
             }
             if let captured = try self.capturedTable(table, reference) { table = captured }
+            if self.text.view?.rules.contains(.namesLookups) == true, !TableAddress(of: reference).isEmpty {
+                self.draft.identifiers.lookupNames[ObjectIdentifier(table)] = reference.tableName
+            }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {

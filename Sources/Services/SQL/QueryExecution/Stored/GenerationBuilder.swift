@@ -49,7 +49,7 @@ struct GenerationBuilder: StatementComponent {
     func candidate() throws(QueryError) -> Candidate {
         // The choice of a capture does not decide whether a view is valid.
         guard self.session.options.offline == nil else { return try self.candidateWithOwnSlots() }
-        let own = try self.candidateWithOwnSlots()
+        let own = try self.namingLookups(of: self.candidateWithOwnSlots())
         guard self.supportsRules, own.generation.isStreaming,
             let rules = ViewJob(script: Array(own.generation.script.utf8))?.rules,
             self.capture(for: own.generation.script, asksDatabase: false) != nil
@@ -62,6 +62,16 @@ struct GenerationBuilder: StatementComponent {
             guard error.code == "unsupported" else { throw error }
             return own
         }
+    }
+
+    /// Plans a streaming view again if its state would otherwise contain the address of a table.
+    private func namingLookups(of plain: Candidate) throws(QueryError) -> Candidate {
+        guard self.supportsRules, plain.generation.isStreaming,
+            plain.plan.draft.inputs.contains(where: {
+                self.streamFormats.hasEnd($0.reference) && !TableAddress(of: $0.reference).isEmpty
+            }), let rules = ViewJob(script: Array(plain.generation.script.utf8))?.rules
+        else { return plain }
+        return try self.candidate(with: rules.union(.namesLookups))
     }
 
     private func capture(for script: String, asksDatabase: Bool) -> CaptureChoice? {
@@ -239,8 +249,12 @@ struct GenerationBuilder: StatementComponent {
         }
         let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
         let exception = plan.isRebuiltByRefresh(self.streamFormats) ? "except" : "even"
+        let canBeBatch = self.draft.inputs.allSatisfy {
+            self.streamFormats.hasEnd($0.reference) || (try? self.streamFormats.transactionLog(of: $0.reference)) != nil
+        }
+        let advice = canBeBatch ? "\(periodic), or read \(live)" : "to follow them, read \(live)"
         warnings += Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted().map {
-            "the view does not follow changes to '\($0)', \(exception) with REFRESH; \(periodic), or read \(live)"
+            "the view does not follow changes to '\($0)', \(exception) with REFRESH; \(advice)"
         }
         // The job reports this itself, but a check starts none.
         if self.session.server?.dryRun != nil, let warning = stream.clockWarning {

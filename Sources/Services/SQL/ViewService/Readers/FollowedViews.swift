@@ -111,6 +111,7 @@ struct FollowedViews {
             }
             if job?.id != view.job?.id { view.health.warnings = [] }
             if job?.epoch != view.job?.epoch { view.health.checkAt = now }
+            if isChanged, view.object?.oldAddressWarning(in: catalog) != nil { view.health.checkAt = now }
             view.job = job
             if job?.checkpoint == nil { view.note(.building, from: view.served == nil ? now : now + Self.silenceLimit) }
             self.store(view, oid)

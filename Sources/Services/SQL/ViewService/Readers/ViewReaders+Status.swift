@@ -60,8 +60,9 @@ extension ViewReaders {
         let (known, catalog) = self.follower.state.withLock { ($0.generations, $0.catalog) }
         guard let object = catalog?[view.key] else { return [] }
         let lag = self.follower.manifests.lag(of: object, in: catalog, known.jobs, known.present)
+        let others: [HealthWarning?] = [lag, object.oldAddressWarning(in: catalog)]
         let found =
-            ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed } + [lag].compactMap(\.self)
+            ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed } + others.compactMap(\.self)
         self.follower.state.withLock { state in
             if state.views[view.oid]?.health.start(at: now) == true {
                 state.finishCheck(of: view.oid, found, startedAt: now, at: now)

@@ -24,6 +24,9 @@ package struct ViewJob: Hashable, Sendable {
         /// Dead letters are written to a folder of this job, so that other views and rebuilds can use the same table.
         package static let ownsDeadLetters = Rules(rawValue: 32)
 
+        /// State identifies the bounded tables of other systems by their names, so that their addresses can change.
+        package static let namesLookups = Rules(rawValue: 64)
+
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 

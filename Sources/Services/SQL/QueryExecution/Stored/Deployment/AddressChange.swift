@@ -1,13 +1,12 @@
 internal import CatalogCore
 internal import Columns
 internal import CoreTypes
-internal import FluentSyntax
 internal import Platform
 internal import SQLBinder
 internal import StreamFormats
 internal import TableKit
 
-/// The effects on materialized views if a definition or a secret gives their tables other URLs.
+/// The effects on materialized views if a definition or a secret gives their tables other URLs or users.
 ///
 /// Source: docs/decisions/0186-views-follow-the-addresses-of-their-tables.md
 struct AddressChange: StatementComponent {
@@ -26,7 +25,7 @@ struct AddressChange: StatementComponent {
         var moved: [ObjectKey: TableReference] = [:]
         for key in [cause] + dependents.map(\.key) {
             guard let old = try? base[key].flatMap(base.reference), let new = try? state[key].flatMap(state.reference),
-                Self.addresses(of: old) != Self.addresses(of: new)
+                TableAddress(of: old) != TableAddress(of: new)
             else { continue }
             moved[key] = new
         }
@@ -34,12 +33,6 @@ struct AddressChange: StatementComponent {
             let read = state.expansion(of: view.requirements).filter { moved[$0] != nil }
             if !read.isEmpty { self.views.append((view, read.first { moved[$0].map(formats.hasEnd) == true }?.name)) }
         }
-    }
-
-    private static func addresses(of table: TableReference) -> [String: String] {
-        table.options.filter { $0.key.hasSuffix("url") || $0.key.hasSuffix("uri") }.compactMapValues(\.text).mapValues(
-            Secret.withoutCredentials
-        )
     }
 
     /// Makes the jobs use the new addresses, in the transaction that stores them.
@@ -51,8 +44,10 @@ struct AddressChange: StatementComponent {
             state.restartViews(using: self.cause.name)
         }
         for name in self.captures { CapturePlanner(name, in: state) { $0.script(freshness: $1) }.revise(in: &state) }
-        for (view, _) in self.views
-        where view.current?.isStreaming == false && view.replacement == nil && self.builder.server.dryRun == nil {
+        for (view, _) in self.views where self.builder.server.dryRun == nil {
+            guard let current = view.current, !current.isStreaming else { continue }
+            state.annotate(current.id, of: view.key, Generation.oldAddressNote, "")
+            guard view.replacement == nil else { continue }
             // A refresh in progress has opened the old address.
             if let pending = view.pending { state.discard(pending.id, of: view.key, failure: nil) }
             state.beginRefresh(of: view.key, id: Generation.randomID(), at: SystemWallClock().millisecondsSince1970)
@@ -79,7 +74,14 @@ struct AddressChange: StatementComponent {
                 continue
             }
             restarted.append(view)
-            guard let bounded else { continue }
+            guard let bounded, let script = view.current?.script else { continue }
+            guard ViewJob(script: Array(script.utf8))?.rules.contains(.namesLookups) == true else {
+                self.notify(
+                    "\(view.title) has state from the old address of '\(bounded)', and may fail until you run "
+                        + "ALTER MATERIALIZED VIEW \(view.name) REBUILD"
+                )
+                continue
+            }
             self.notify(
                 "\(view.title) keeps the rows that it has computed from the old address of '\(bounded)'; "
                     + "to replace them, run ALTER MATERIALIZED VIEW \(view.name) REBUILD"
