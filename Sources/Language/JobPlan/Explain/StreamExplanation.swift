@@ -222,16 +222,20 @@ extension StreamDefinition {
 extension Closure {
     /// The name of the first parameter and the text of the body.
     var printedParts: (parameter: String, body: String)? {
-        self.lambda.parameters.first.map { ($0.name, self.printedBody) }
+        self.lambda.parameters.first.map { ($0.name, self.printedBody(depth: 0)) }
     }
 
+    /// The nesting of captured functions beyond which their own variables are not shown.
+    private static let printedDepthLimit: Int = 2
+
     /// The text of the body, inside a `let` that binds the captured variables.
-    private var printedBody: String {
+    private func printedBody(depth: Int) -> String {
         let body = ExpressionPrinter().text(self.lambda.body)
+        guard depth < Self.printedDepthLimit else { return body }
         let bindings = zip(self.lambda.captured, self.captured).map { variable, value -> String in
             guard case .function(let closure) = value else { return "(\(variable.name) \(value.sourceText))" }
             let parameters = closure.lambda.parameters.map(\.name).joined(separator: " ")
-            return "(\(variable.name) (lambda (\(parameters)) \(closure.printedBody)))"
+            return "(\(variable.name) (lambda (\(parameters)) \(closure.printedBody(depth: depth + 1))))"
         }
         return bindings.isEmpty ? body : "(let (\(bindings.joined(separator: " "))) \(body))"
     }

@@ -30,7 +30,7 @@ package struct JobsLink: Sendable {
     /// The first byte of a request, which differs from those of the store's relay.
     private enum Tag: UInt8 {
         case query = 0x80
-        case command, ask, generations, supportsViews, makeGroup, identity, supportsLayers, roster
+        case command, ask, generations, supportsViews, makeGroup, identity, supportsLayers, roster, supportsNamedLookups
     }
 
     private let send: Send
@@ -113,6 +113,8 @@ package struct JobsLink: Sendable {
 
     /// Returns whether all nodes have ``JobCatalog/layersVersion``.
     package func supportsLayers() throws(ClusterError) -> Bool { try self.call(.supportsLayers) == [1] }
+
+    package func supportsNamedLookups() throws(ClusterError) -> Bool { try self.call(.supportsNamedLookups) == [1] }
 
     /// Creates the Raft group of the job catalog, unless it exists.
     package func makeGroup() throws(ClusterError) { _ = try self.call(.makeGroup) }
@@ -269,6 +271,9 @@ package struct JobsLink: Sendable {
             return writer.bytes + node.configuration.directory.utf8
         }
         if tag == .supportsLayers { return [try await JobsClient(node).supports(JobCatalog.layersVersion) ? 1 : 0] }
+        if tag == .supportsNamedLookups {
+            return [try await JobsClient(node).supports(JobCatalog.namedLookupsVersion) ? 1 : 0]
+        }
         if tag == .makeGroup { try await node.makeGroup(JobCatalog.group, of: .jobs) }
         let isSupported = try await JobsClient(node).supportsViews
         guard tag == .generations else { return [isSupported ? 1 : 0] }

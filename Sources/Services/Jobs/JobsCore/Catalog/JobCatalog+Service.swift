@@ -12,6 +12,8 @@ extension JobCatalog {
     package static let sharesVersion = 7
     /// The version of the jobs service whose views change in place, read other views and expire rows.
     package static let layersVersion = 8
+    /// The version of the jobs service whose views identify their lookup tables by name.
+    package static let namedLookupsVersion: Int = 9
 }
 
 extension JobSubmission {
@@ -34,7 +36,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.layersVersion,
+        version: JobCatalog.namedLookupsVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

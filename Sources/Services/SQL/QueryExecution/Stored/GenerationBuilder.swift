@@ -69,7 +69,8 @@ struct GenerationBuilder: StatementComponent {
         guard self.supportsRules, plain.generation.isStreaming,
             plain.plan.draft.inputs.contains(where: {
                 self.streamFormats.hasEnd($0.reference) && !TableAddress(of: $0.reference).isEmpty
-            }), let rules = ViewJob(script: Array(plain.generation.script.utf8))?.rules
+            }), let rules = ViewJob(script: Array(plain.generation.script.utf8))?.rules,
+            try self.session.server?.views.supportsNamedLookups() == true
         else { return plain }
         return try self.candidate(with: rules.union(.namesLookups))
     }

@@ -30,6 +30,9 @@ package protocol ViewProvider: Sendable {
     /// Returns whether all members of the cluster can change views in place, and run the scripts that have rules.
     func supportsLayers() throws(QueryError) -> Bool
 
+    /// Returns whether all members of the cluster know ``ViewJob/Rules/namesLookups``.
+    func supportsNamedLookups() throws(QueryError) -> Bool
+
     /// Waits until the job of a view has been given the script of its current generation.
     func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) throws(QueryError)
 

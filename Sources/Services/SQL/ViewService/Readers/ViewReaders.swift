@@ -44,6 +44,10 @@ package final class ViewReaders: ViewProvider {
 
     package func supportsLayers() throws(QueryError) -> Bool { try self.cluster { try $0.supportsLayers() } }
 
+    package func supportsNamedLookups() throws(QueryError) -> Bool {
+        try self.cluster { try $0.supportsNamedLookups() }
+    }
+
     func cluster<Value>(_ body: (JobsLink) throws -> Value) throws(QueryError) -> Value {
         do { return try body(self.follower.link) } catch {
             throw QueryError("no-leader", "\(error)", cause: .transient)

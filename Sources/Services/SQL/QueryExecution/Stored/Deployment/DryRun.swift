@@ -148,6 +148,7 @@ extension QuerySession {
 private struct NoViews: ViewProvider {
     func checkCanChangeCatalog() {}
     func supportsLayers() -> Bool { true }
+    func supportsNamedLookups() -> Bool { true }
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
     func failure(of view: StoredObject) -> String? { nil }
