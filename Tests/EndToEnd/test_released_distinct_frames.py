@@ -36,6 +36,9 @@ def expected(i):
 
 
 class DistinctFrames(harness.WithDirectory):
+    def setUp(self):
+        (self.directory / "input.jsonl").unlink(missing_ok=True)
+
     def check(self, name):
         folder = self.directory / name
         with tarfile.open(ARCHIVES / f"{name}.tar.xz") as archive:
@@ -60,7 +63,8 @@ class DistinctFrames(harness.WithDirectory):
 
     def test_a_new_stream_equals_a_batch_query(self):
         append(self.directory, range(300))
-        counts = ", ".join(f"count(DISTINCT {x}) OVER w" for x in ["x", "x / 3.0", "x > 4", "[x, i % 3]", "x * INTERVAL '1 day'", "to_json(x)"])
+        interval = "x * CASE i % 2 WHEN 0 THEN INTERVAL '1 day' ELSE INTERVAL '24 hours' END"
+        counts = ", ".join(f"count(DISTINCT {x}) OVER w" for x in ["x", "x / 3.0", "x > 4", "[x, i % 3]", interval, "to_json(x)"])
         for frame in ["ROWS BETWEEN 12 PRECEDING AND 2 PRECEDING", "RANGE INTERVAL '20 s' PRECEDING", "ROWS UNBOUNDED PRECEDING"]:
             query = f"SELECT i, {counts} FROM t WINDOW w AS (PARTITION BY i % 3 ORDER BY sent {frame})"
 

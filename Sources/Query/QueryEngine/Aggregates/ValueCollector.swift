@@ -132,7 +132,9 @@ final class HolisticReader {
             let batches = try sorted.read([1])
             var detector = KeyChanges()
             self.changes = RowCursor([.byte], context) { () throws(QueryError) in
-                try batches().map { ColumnBatch([detector.next($0)], count: $0.count) }
+                guard let batch = try batches() else { return nil }
+                let keys = ColumnBatch([batch.columns[0].asKey(of: call.arguments[0].type)], count: batch.count)
+                return ColumnBatch([detector.next(keys)], count: batch.count)
             }
         }
     }

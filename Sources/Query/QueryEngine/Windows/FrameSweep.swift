@@ -14,6 +14,9 @@ package struct FrameSweep {
     let order: KeyOrder
     let storage: Storage
 
+    /// The type by whose equality the values are counted, or nil if they are only sorted or are hashes.
+    private let countedType: SQLType?
+
     /// Returns nil unless the call is a quantile, `mode` or a count of distinct values.
     package init?(_ call: AggregateCall) throws(QueryError) {
         let kind = AggregateLayout([Self.stored(call)]).states.first?.kind
@@ -25,6 +28,7 @@ package struct FrameSweep {
         }
         self.order = KeyOrder(isDescending: kind == .sortedValues(isDescending: true))
         self.storage = call.type.storage
+        self.countedType = call.isDistinct || call.function == "mode" ? call.arguments[0].type : nil
     }
 
     /// Returns the call whose states a sweep reads; a distinct count needs the values themselves, as `mode` does.
@@ -37,9 +41,10 @@ package struct FrameSweep {
 
     /// Returns the result for each frame, which is a range of the call's states.
     package func results(of frames: [Range<Int>], over values: Column) -> Column {
-        let sorted = RadixSort.order([values], [self.order], count: values.count)
+        let keys: Column = self.countedType.map(values.asKey) ?? values
+        let sorted = RadixSort.order([keys], [self.order], count: values.count)
         defer { extendLifetime((sorted, values)) }
-        let (rows, nulls, ranks) = (sorted.rows, values.nullFlags, self.ranks(of: values, sorted))
+        let (rows, nulls, ranks) = (sorted.rows, values.nullFlags, self.ranks(of: keys, sorted))
         var (held, picks) = (0..<0, [Int]())
         func move(to frame: Range<Int>, _ add: (_ amount: Int, _ row: Int) -> Void) {
             for row in held.upperBound..<frame.upperBound where nulls?[row] != 1 { add(1, row) }
