@@ -148,6 +148,11 @@ class NullTimes(WithFixtures):
                     self.assertEqual(self.sql(f"{table} SELECT count(*) FROM {window.format(rows)}", *options), [[1]])
                     self.assertEqual("omits rows whose time is NULL" in self.errors, warns, self.errors)
 
+    def test_a_batch_window_warns_of_the_times_that_an_outer_join_lacks(self):
+        rows = "(SELECT ts FROM range(2) r(k) LEFT JOIN (VALUES (1, TIMESTAMP '2026-01-01')) v(k, ts) USING (k))"
+        self.assertEqual(self.sql(f"SELECT count(*) FROM tumble({rows}, ts, '1 h')"), [[1]])
+        self.assertIn("omits rows whose time is NULL", self.errors)
+
     def test_a_batch_temporal_join_warns_of_rows_and_of_versions(self):
         path = f"path = '{self.write('t.csv', self.ROWS)}'"
         text = self.TABLE.format("t", "", path) + "{} SELECT t.k FROM t JOIN p FOR SYSTEM_TIME AS OF t.ts ON p.k = t.k"

@@ -59,6 +59,9 @@ class RecordWarnings(harness.WithDirectory):
         for body in "(or (get r :b) (get r :pages))", "(or (get r :pages) (get r :b))", "(let ((x (get r :b))) (if (nil? x) 0 x))":
             self.assertNotIn("no record has", self.step("map", body))
 
+    def test_a_misspelt_field_with_a_fallback_is_reported(self):
+        self.assertIn("did you mean pages?", self.step("map", "(or (get r :pgaes) 0)"))
+
     def test_a_filter_on_a_misspelt_field_is_reported(self):
         for body in "(get r :pgaes)", "(not (nil? (get r :pgaes)))", "(> (or (get r :pgaes) 0) 1)":
             self.assertIn("no record has the field pgaes", self.step("filter", body))

@@ -233,7 +233,11 @@ struct FilterPushdown {
         let (left, right) = (plan.inputs[0], plan.inputs[1])
         func rejects(_ side: LogicalPlan) -> Bool {
             let ids = side.columnIDs
-            return conditions.contains { $0.readsAny(ids) && $0.rejectsNulls(in: ids) }
+            // The test of a window's time has to see the NULLs of an outer join, so that it can warn about them.
+            return conditions.contains { test in
+                let isObserved = test.contains { $0.kind == .isNull && $0.arguments[0].observer != nil }
+                return !isObserved && test.readsAny(ids) && test.rejectsNulls(in: ids)
+            }
         }
         switch kind {
         case .left where rejects(right) || (condition == .always && right.hasExactlyOneRow):

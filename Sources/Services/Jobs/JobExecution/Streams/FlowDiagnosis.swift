@@ -24,6 +24,8 @@ struct FlowDiagnosis {
         case harmless
         /// Another input of the union may have the field, but is not sampled for it.
         case uncertain
+        /// The field is optional, but the records have a similar one that the program does not read.
+        case misspelt
         case fault
     }
 
@@ -104,7 +106,13 @@ struct FlowDiagnosis {
         let hasAlternative = uses.alternatives[name, default: []].contains { Self.hasSeen($0, probe, flow) == true }
         // A filter that drops every record may test a misspelt field, even if it allows for nil.
         let isSuspect = flow.passed == 0 && uses.filtered.contains(name)
-        if hasAlternative || (uses.guarded.contains(name) && !isSuspect) { return .harmless }
+        if hasAlternative || (uses.guarded.contains(name) && !isSuspect) {
+            let unread = flow.exampleFields.split(separator: ", ").filter { example in
+                !probe.fields.contains { $0.name == example }
+            }
+            return MissingField.suggestion(for: [name], examples: unread.joined(separator: ", ")).isEmpty
+                ? .harmless : .misspelt
+        }
         guard probe.sharedFields.contains(name), flow.passed == 0 || !uses.keys.contains(name) else { return .fault }
         var result = Absence.fault
         for (other, sample) in inputs where other.union == edge.union {
@@ -137,7 +145,7 @@ struct FlowDiagnosis {
         }
         let unseen = fields.indices.prefix(StepProbe.fieldLimit).filter { flow.seenFields & 1 << $0 == 0 }
         let rated = Dictionary(grouping: unseen) { self.absence(of: fields[$0], on: edge, flow, among: inputs) }
-        let reported: [Int] = rated[.fault] ?? rated[.uncertain] ?? []
+        let reported: [Int] = rated[.fault] ?? rated[.misspelt] ?? rated[.uncertain] ?? []
         let missing = reported.prefix(Self.fieldLimit)
         guard !missing.isEmpty else { return nil }
         let names = missing.map { index in
@@ -145,7 +153,7 @@ struct FlowDiagnosis {
         }
         let example = flow.exampleFields.isEmpty ? "" : "; \(introduction) \(flow.exampleFields)"
         let absent = missing.map { fields[$0] }
-        guard rated[.fault] != nil else {
+        guard rated[.fault] != nil || rated[.misspelt] != nil else {
             let list = names.joined(separator: " or ")
             let doubt = "one input of a union lacks the field \(list), and another cannot be checked for it"
             return HealthWarning(.mismatch, .note, doubt + example)
@@ -154,7 +162,7 @@ struct FlowDiagnosis {
             "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
             + MissingField.suggestion(for: absent, examples: flow.exampleFields)
         let severity = edge.isExternal ? Self.severity(ofAbsent: absent, undeclared: flow.exampleFields) : .problem
-        return HealthWarning(.mismatch, severity, text)
+        return HealthWarning(.mismatch, rated[.fault] == nil ? .note : severity, text)
     }
 
     /// Rates absent SQL columns, which are merely optional unless the records have them under other names.
