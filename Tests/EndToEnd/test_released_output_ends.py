@@ -18,7 +18,8 @@ def copy_to_new_topic(folder):
         file.write('{"id":1}\n')
     with tempfile.TemporaryDirectory() as data, broker.Broker(pathlib.Path(data) / "broker") as server:
         broker.create_topic(server.address, "out", 1)
-        command = [harness.WEIR, "run", "job.fl", "--state", "state", "--resume", "--until-idle", "200ms", f"-Dkafka.brokers={server.address}"]
+        command = [harness.WEIR, "run", "job.fl", "--state", "state", "--resume", "--until-idle", "200ms",
+                   f"-Dkafka.brokers={server.address}"]
         return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS, check=True).stderr
 
 
