@@ -336,8 +336,8 @@ verify-health:
 verify-postgres-18:
 	WEIR_POSTGRES=18 scripts/test-end-to-end $(WEIR) -k test_postgres
 
-verify-view-drivers:
-	@$(SUBMAKE) $(BUILT) chaos-views KILLS=9
+verify-view-drivers: KILLS = 9
+verify-view-drivers: chaos-views
 
 verify-replacement:
 	scripts/test-replacement $(WEIR)

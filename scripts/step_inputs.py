@@ -8,11 +8,15 @@ import subprocess
 # A step depends on a file in these folders only if its commands lead to it. All other files belong to the product.
 TOOL_FOLDERS = ("scripts", "Tests", "Fuzz", "docs", "Benchmarks", ".github")
 PATH = re.compile(rf"""(?<![\w-])(?:{"|".join(map(re.escape, TOOL_FOLDERS))})(?:/[\w./-]*|(?=["']))|\b[A-Z]+\.md""")
-SCRIPT = re.compile(r"""(?:\bimport |\bfrom |["'/])([\w.-]+)""")
+SCRIPT = re.compile(r"""["'/]([\w.-]+)""")
+IMPORT = re.compile(r"\b(?:import|from) (\w+)")
 
 # The Swift tests read the whole repository, and the commands of a nested make are unknown.
 READS_EVERYTHING = re.compile(r"\.xctest|\bmake --no-print-directory")
 USES_SWIFT_TOOLS = re.compile(r"/release/(?!weir\b)|\bscripts/fuzz\b")
+
+END_TO_END = "Tests/EndToEnd"
+SELECTION = re.compile(r" (?:-k|--pattern) (\S+)")
 
 
 def tree() -> list[str] | None:
@@ -31,20 +35,42 @@ def named_in(text: str, files: list[str]) -> set[str]:
     """Returns the files that a script names or imports, and those whose paths start with a path that it names."""
     code = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#"))
     prefixes = tuple({path.rstrip(".") for path in PATH.findall(code)} - {"scripts", "scripts/"})
-    scripts = {f"scripts/{word}{suffix}" for word in SCRIPT.findall(code) for suffix in ("", ".py", ".c")}
+    scripts = {f"scripts/{word}{suffix}" for word in SCRIPT.findall(code) for suffix in ("", ".c")}
+    scripts |= {f"scripts/{module}.py" for module in IMPORT.findall(code)}
     return {name for name in files if name in scripts or name.startswith(prefixes)}
+
+
+def imported_by(name: str, files: list[str]) -> set[str]:
+    """Returns the end-to-end modules that a file imports."""
+    modules = IMPORT.findall(pathlib.Path(name).read_text(errors="replace"))
+    return {f"{END_TO_END}/{module}.py" for module in modules}.intersection(files)
+
+
+def unselected(commands: str, files: list[str]) -> set[str]:
+    """Returns the end-to-end files that neither define nor inherit a test that the commands may select."""
+    runs = [SELECTION.findall(line) for line in commands.splitlines() if "test-end-to-end" in line or END_TO_END in line]
+    if not all(runs):
+        return set()
+    patterns = [re.findall(r"\w+", pattern) for run in runs for pattern in run]
+
+    def is_selected(name: str) -> bool:
+        text = name + "".join(pathlib.Path(each).read_text(errors="replace") for each in {name} | imported_by(name, files))
+        return any(all(word in text for word in words) for words in patterns)
+
+    return {name for name in files if name.startswith(f"{END_TO_END}/test_") and not is_selected(name)}
 
 
 def inputs(commands: str, files: list[str]) -> list[str]:
     if READS_EVERYTHING.search(commands):
         return files
     found: set[str] = set()
-    unread = named_in(commands, files)
+    named = sorted(set(files) - unselected(commands, files))
+    unread = named_in(commands, named)
     while unread:
         name = unread.pop()
         found.add(name)
         if name.startswith("scripts/") or name.endswith(".py"):
-            unread |= named_in(pathlib.Path(name).read_text(errors="replace"), files) - found
+            unread |= (named_in(pathlib.Path(name).read_text(errors="replace"), named) | imported_by(name, files)) - found
     uses_swift = USES_SWIFT_TOOLS.search(commands) is not None
     return [name for name in files if name in found or is_product(name) or (uses_swift and name.endswith(".swift"))]
 

@@ -11,6 +11,7 @@ MAKEFILE = """
     a b build: ; $(RUN)
     last: build ; $(RUN)
     script: ; $(RUN); python3 scripts/check
+    selects: ; $(RUN); : Tests/EndToEnd -k Chosen
     left: ; echo >out/pipe
     right: ; cat out/pipe
     blocks: ; $(RUN); test ! -e out/pipe || exec cat out/pipe
@@ -64,6 +65,15 @@ class Steps(WithRepository):
         for name, repeated in [("Tests/Input/rows", ["script"]), ("Tests/Other/rows", []), ("scripts/library.py", ["script"])]:
             self.write(name, "'edited'")
             self.assertEqual(self.ran("--serial", "a script b"), [*repeated, "b"], name)
+
+    def test_a_change_of_an_end_to_end_test_repeats_only_the_steps_that_select_it(self) -> None:
+        texts = {"test_own": "import test_base\nclass Chosen: pass", "test_base": "", "harness": "", "test_other": ""}
+        for name, text in texts.items():
+            self.write(f"Tests/EndToEnd/{name}.py", text)
+        self.ran("--serial", "selects b")
+        for name, text in texts.items():
+            self.write(f"Tests/EndToEnd/{name}.py", text + "\n'edited'")
+            self.assertEqual("selects" in self.ran("--serial", "selects b"), name != "test_other", name)
 
     def test_a_failure_of_a_first_step_ends_the_run(self) -> None:
         self.assertEqual(self.ran("--first", "b", "--serial", "a"), ["b"])
