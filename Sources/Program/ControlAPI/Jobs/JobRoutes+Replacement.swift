@@ -177,10 +177,15 @@ extension JobRoutes {
     private func checkCanReplace(_ old: JobCatalog.Job, with program: JobSubmission) async throws {
         let name = JobName.text(of: old.id)
         try await self.checkIsUpgraded(to: "replace \(name) while it runs")
+        let workers = await self.node.workerNodes
+        // A node that has just restarted knows no members until it has replayed the directory.
+        guard !workers.isEmpty else {
+            throw Problem(.serviceUnavailable, "cannot replace \(name): no worker node is known to be up; try again")
+        }
         var objection: String?
         if !program.savepoint.isEmpty {
             objection = "a replacement resumes from the job's last checkpoint, not from a savepoint"
-        } else if await self.node.workerNodes.with(program.labels).isEmpty {
+        } else if workers.with(program.labels).isEmpty {
             objection = "no node has the labels \(program.labels)"
         } else {
             objection = try await self.reviews.objection(toReplacing: old, with: program)
