@@ -33,7 +33,7 @@ struct WrapperCapabilityTests {
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
-        "publishedOutput", "sharing", "partitioning", "staging",
+        "publishedOutput", "sharing", "partitioning", "staging", "outputEnds",
     ]
 
     static let rows = [
@@ -180,6 +180,7 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
         all.checkpointInterval = { _ in 0 }
         all.validate = { _, _ in }
         all.existingEntriesWarning = { nil }
+        all.outputEnds = OutputEnds(current: { [] }, restore: { _ in })
         all.publishedOutput = { _ in .empty }
         all.sharing = WriterSharing()
         all.partitioning = OutputPartitioning(count: { 1 }, assign: { _, _, _, _ in })
