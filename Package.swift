@@ -167,12 +167,14 @@ let base: [Target] = [
     target("Base/RegularExpressions", ["CPcre2"]),
     target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
-    target("Base/PathCalls"),
+    target("Base/SimulationSwitch"),
+    target("Base/Locks", ["SimulationSwitch"]),
+    target("Base/PathCalls", ["SimulationSwitch"]),
     target("Base/Pieces"),
-    target("Base/MemoryShare"),
+    target("Base/MemoryShare", ["SimulationSwitch"]),
     target("Base/RowState", ["CKernels", "MemoryShare", "Pieces"]),
-    target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
-    target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", tracing]),
+    target("Base/Platform", ["CoreTypes", "Environment", "Locks", "PathCalls", "CPlatform"]),
+    target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", "Locks", tracing]),
 ]
 
 let language: [Target] = [
@@ -321,12 +323,12 @@ let services: [Target] = [
             "PathCalls", "Telemetry", http1, deque,
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]),
     target(
         "Services/Jobs/Storage",
         [
             "CoreTypes", "WireFormat", "JobsCore", "Environment", "Compression", "ConnectorKit", "Engine", "CRocksdb",
-            "CSHA256", "RowState", "Pieces",
+            "CSHA256", "RowState", "Pieces", "Locks",
         ]
     ),
     target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),

@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// A value for which one thread blocks until another thread or an asynchronous operation has produced it.
 package final class AwaitedValue<Value: Sendable>: Sendable {

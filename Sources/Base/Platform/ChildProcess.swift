@@ -1,7 +1,7 @@
 internal import CPlatform
 package import Environment
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// A child process that runs an executable file.
 ///

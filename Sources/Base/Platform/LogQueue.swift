@@ -1,4 +1,4 @@
-private import Synchronization
+private import Locks
 
 /// A bounded queue in front of an output that may block, such as a pipe that a log collector no longer reads.
 ///

@@ -1,6 +1,6 @@
 package import Environment
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// An unnamed file that is written with system calls and read through a mapping.
 ///

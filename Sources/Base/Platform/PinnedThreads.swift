@@ -1,7 +1,7 @@
 internal import CPlatform
 package import Environment
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// A set of operating system threads, each pinned to its own processor and running one closure.
 ///

@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// The reasons why a job is retrying requests to external systems, which `weir why` shows.
 ///

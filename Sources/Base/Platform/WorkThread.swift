@@ -1,5 +1,5 @@
 package import Environment
-private import Synchronization
+private import Locks
 
 /// A thread that runs posted closures in order, for work that blocks on disks or other machines.
 ///

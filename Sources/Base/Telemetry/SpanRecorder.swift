@@ -1,6 +1,6 @@
 package import CoreTypes
 package import Environment
-internal import Synchronization
+internal import Locks
 package import Tracing
 
 /// A tracer that records the spans of one process and reports each span when it starts and again when it ends.

@@ -1,5 +1,5 @@
 package import CoreTypes
-internal import Synchronization
+internal import Locks
 package import WireFormat
 
 /// An in-memory store of a node's most recent traces, for users who have no collector.

@@ -1,5 +1,5 @@
+import Locks
 import Platform
-import Synchronization
 
 /// A log filter that suppresses lines that were written recently and counts the repetitions.
 ///

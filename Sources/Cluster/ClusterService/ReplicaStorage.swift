@@ -1,10 +1,10 @@
 import ClusterCore
 import CoreTypes
 import Environment
+import Locks
 import Platform
 import RaftCore
 import RaftStorage
-import Synchronization
 import WireFormat
 
 /// The storage of one replica, which executes the Raft core's requests in order on a dedicated thread and reports the

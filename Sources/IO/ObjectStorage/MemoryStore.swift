@@ -1,5 +1,5 @@
 package import ConnectorKit
-internal import Synchronization
+internal import Locks
 
 /// A store in memory for tests, which is also the store of every URL.
 package final class MemoryStore: ImmediateStore, ObjectStores {

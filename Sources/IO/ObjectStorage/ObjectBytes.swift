@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// The bytes of a range, at an address that is stable until they are released.
 ///

@@ -1,6 +1,6 @@
 package import ConnectorKit
 internal import Dispatch
-internal import Synchronization
+internal import Locks
 
 /// The result of an operation that may still be running.
 ///

@@ -1,10 +1,10 @@
 package import ClusterService
+import Locks
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import Platform
 import SecureChannels
-import Synchronization
 
 /// A blocking HTTP client for a node.
 ///

@@ -1,8 +1,8 @@
 import ClusterService
 import Environment
 import FoundationEssentials
+import Locks
 import Platform
-import Synchronization
 package import Telemetry
 
 /// An exporter that sends spans to a collector by OTLP over HTTP.

@@ -1,6 +1,6 @@
 private import Glibc
+import Locks
 import Platform
-import Synchronization
 
 /// The handler for Ctrl-C and SIGTERM during a run.
 ///

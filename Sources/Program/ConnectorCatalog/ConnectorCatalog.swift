@@ -4,6 +4,7 @@ internal import GeneratorConnector
 internal import HTTPConnector
 internal import IcebergConnector
 internal import KafkaConnector
+internal import Locks
 internal import ObjectStorage
 internal import Platform
 internal import PostgresConnector
@@ -11,7 +12,6 @@ internal import RemoteStorage
 internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
-internal import Synchronization
 internal import TableFormats
 internal import TableKit
 

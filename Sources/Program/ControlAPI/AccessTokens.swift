@@ -1,8 +1,8 @@
 import APIClient
 import Credentials
+import Locks
 import NIOPosix
 import Platform
-import Synchronization
 
 /// The tokens that a node accepts, reloaded whenever their file changes.
 ///

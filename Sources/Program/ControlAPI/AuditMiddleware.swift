@@ -1,8 +1,8 @@
 import Credentials
 import HTTPTypes
 import Hummingbird
+import Locks
 import Platform
-import Synchronization
 
 /// Middleware that logs rejected requests and changes to jobs and nodes, together with the client that sent each
 /// request.

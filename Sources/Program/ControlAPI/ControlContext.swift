@@ -1,7 +1,7 @@
 import Credentials
 import Hummingbird
+import Locks
 import NIOCore
-import Synchronization
 
 /// The authenticated identity of the client that sent a request.
 final class Caller: Sendable {

@@ -5,9 +5,9 @@ import DataCore
 import DataService
 import HTTPTypes
 import Hummingbird
-import RaftKV
+import Locks
 import NIOHTTP1
-import Synchronization
+import RaftKV
 
 /// The backend of the HTTP fast path for key-value requests, which provides access to Raft groups and checks
 /// authorisation.

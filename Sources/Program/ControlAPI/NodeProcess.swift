@@ -1,13 +1,13 @@
 internal import APIClient
 package import ClusterService
 internal import DataService
+import Locks
 import NIOCore
 import NIOPosix
 internal import NodeRuntime
 import Platform
 package import ProgramRuntime
 import SQLProcess
-import Synchronization
 import Telemetry
 
 /// A synchronous wrapper that runs a node and its HTTP API.

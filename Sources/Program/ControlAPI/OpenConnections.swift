@@ -1,7 +1,7 @@
 import HummingbirdCore
+import Locks
 import Logging
 import NIOCore
-import Synchronization
 
 /// The connections that an HTTP server has accepted.
 ///

@@ -2,10 +2,10 @@ import APIClient
 import Credentials
 import HTTPTypes
 import Hummingbird
+import Locks
 import NIOCore
 import NIOPosix
 import SQLProcess
-import Synchronization
 
 /// The routes below `/v1/sql`, which pass requests to the node's SQL process without parsing them.
 struct SQLRoutes {

@@ -1,10 +1,10 @@
-private import Glibc
-internal import QueryExecution
 internal import CoreTypes
+private import Glibc
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
+internal import QueryExecution
 
 /// An observer that draws a progress bar for the running query, and prints its warnings.
 final class QueryProgress: RunObserver, ResultScreen {

@@ -1,9 +1,9 @@
 package import ConnectorKit
 package import FluentSyntax
 private import Glibc
+internal import Locks
 internal import Platform
 package import QueryExecution
-internal import Synchronization
 
 /// The user interface of `weir sql`, which runs statements and prints their results and errors.
 ///

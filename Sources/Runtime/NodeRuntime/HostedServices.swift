@@ -9,11 +9,11 @@ internal import Environment
 package import EventualService
 internal import JobManagement
 package import JobsCore
+internal import Locks
 package import ProgramRuntime
 internal import RaftKV
 package import SQLProcess
 package import ServingService
-internal import Synchronization
 package import Telemetry
 internal import ViewService
 

@@ -1,9 +1,9 @@
 internal import ClusterService
 internal import DataService
 internal import Environment
+internal import Locks
 internal import Platform
 internal import ProgramRuntime
-internal import Synchronization
 internal import ViewService
 
 /// A service that lets the worker processes of a node read and write the cluster's store.

@@ -3,10 +3,10 @@ package import ConnectorKit
 package import FluentSyntax
 package import JobExecution
 internal import JobPlan
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryExecution
-internal import JobsCore
-internal import Synchronization
 internal import WorkerService
 
 /// A checked program that runs with its jobs in this process.

@@ -6,14 +6,14 @@ internal import DataService
 internal import Engine
 internal import Environment
 package import FluentSyntax
+internal import JobExecution
 internal import JobPlan
 internal import JobsCore
-internal import JobExecution
+internal import Locks
 internal import MemoryShare
 internal import Platform
 internal import QueryExecution
 internal import Storage
-internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 

@@ -4,8 +4,8 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// An evaluator that runs the top-level forms of a program in order.
 struct ProgramEvaluation: ~Copyable {

@@ -1,7 +1,7 @@
 package import Environment
+internal import Locks
 internal import NIOCore
 package import Platform
-internal import Synchronization
 
 // SAFETY: the channel's event loop stops using the connection before a ``TLSSocket`` takes it over.
 /// The TLS state that a channel's handshake leaves for a ``TLSSocket``.

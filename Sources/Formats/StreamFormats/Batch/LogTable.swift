@@ -1,7 +1,7 @@
 internal import Columns
 internal import ConnectorKit
+internal import Locks
 internal import StreamQuery
-internal import Synchronization
 internal import TableKit
 
 /// The messages that a log contains when a batch query starts.

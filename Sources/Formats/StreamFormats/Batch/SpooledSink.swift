@@ -2,8 +2,8 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import TableKit
 
 /// A batch sink that keeps its parts in temporary files, and commits them as one delivery to a sink of messages.

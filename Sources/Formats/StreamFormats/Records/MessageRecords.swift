@@ -1,6 +1,6 @@
 internal import Columns
 package import ConnectorKit
-internal import Synchronization
+internal import Locks
 internal import TableFormats
 internal import TableKit
 

@@ -1,7 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import Engine
-internal import Synchronization
+internal import Locks
 internal import TableKit
 
 /// A locator for the first record in each CSV split, which handles line breaks inside quoted fields.

@@ -1,8 +1,8 @@
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 internal import TableKit
 
 /// The files or other resources of a table, as provided by a connector.

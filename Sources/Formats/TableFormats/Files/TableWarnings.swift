@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// A collector for the warnings about one table, which reports at most one warning per topic.
 ///

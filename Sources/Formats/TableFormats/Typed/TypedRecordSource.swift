@@ -2,9 +2,9 @@ internal import CKernels
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
+internal import Locks
 internal import ObjectStorage
 internal import Parquet
-internal import Synchronization
 internal import TableKit
 
 /// A table that knows the row numbers of its splits without reading them.

@@ -1,5 +1,5 @@
 package import ConnectorKit
-internal import Synchronization
+internal import Locks
 
 /// One version of an object, which is read in ranges.
 final class ObjectFile: RemoteFile {

@@ -1,5 +1,5 @@
 package import ConnectorKit
-internal import Synchronization
+internal import Locks
 
 /// The objects of one table as files, whose readers share the ranges that any of them has fetched.
 ///

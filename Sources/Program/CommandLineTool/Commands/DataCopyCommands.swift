@@ -6,9 +6,9 @@ import ControlAPI
 import DataCore
 import Environment
 import Foundation
+import Locks
 import ObjectStorage
 import Platform
-import Synchronization
 
 /// The command `weir data export SPACE`, which prints a map or a queue as JSON lines.
 struct ExportDataCommand: ToolCommand {

@@ -1,4 +1,4 @@
-import Synchronization
+import Locks
 
 /// The console through which a command writes all of its output, in order.
 ///

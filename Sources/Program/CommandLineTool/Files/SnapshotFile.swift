@@ -1,7 +1,7 @@
 import Environment
 import Foundation
+import Locks
 import Platform
-import Synchronization
 
 /// A file to which a snapshot of the store is downloaded.
 ///

@@ -1,9 +1,9 @@
 import CoreTypes
 import JobExecution
 import JobPlan
+import Locks
 import Platform
 import ProgramRuntime
-import Synchronization
 import WireFormat
 
 /// An observer that displays the progress of a run's jobs and collects their summaries.

@@ -4,8 +4,8 @@ import DataCore
 import Engine
 import FluentSyntax
 import HTTPTypes
+import Locks
 import ProgramRuntime
-import Synchronization
 
 /// A validator that checks the actors named in requests against the cluster's programs.
 ///

@@ -8,10 +8,10 @@ import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
+import Locks
 import ObjectStorage
 import Platform
 import ProgramRuntime
-import Synchronization
 
 /// The shell of ``BackupSchedule``, which keeps the shared status and its lease in two rows of the store.
 ///

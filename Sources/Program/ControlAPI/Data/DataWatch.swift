@@ -1,8 +1,8 @@
 import DataCore
 import DataService
+import Locks
 import NIOCore
 import NIOPosix
-import Synchronization
 
 /// An observer of the store that wakes waiting requests when their row or queue changes.
 ///

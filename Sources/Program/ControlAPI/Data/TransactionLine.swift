@@ -1,8 +1,8 @@
 import DataCore
 import HTTPTypes
+import Locks
 import NIOCore
 import NIOPosix
-import Synchronization
 
 /// A queue that batches this node's transactions on contended keys, which would conflict repeatedly if committed
 /// separately.

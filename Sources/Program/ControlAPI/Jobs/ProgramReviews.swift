@@ -2,11 +2,11 @@ import DataService
 import HTTPTypes
 internal import JobManagement
 import JobsCore
+import Locks
 import NIOPosix
 internal import NodeRuntime
 import Platform
 import ProgramRuntime
-import Synchronization
 
 /// A checker that examines programs on a dedicated thread pool before they are accepted.
 ///

@@ -5,8 +5,8 @@ internal import DataCore
 internal import DataService
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The client through which a program's top-level code, which is not an actor, sends messages to actors.
 ///

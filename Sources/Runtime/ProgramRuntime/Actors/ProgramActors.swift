@@ -8,9 +8,9 @@ internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import ServingService
-internal import Synchronization
 internal import Telemetry
 internal import WireFormat
 

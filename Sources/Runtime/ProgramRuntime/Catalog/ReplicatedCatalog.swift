@@ -3,8 +3,8 @@ internal import ClusterService
 package import Columns
 internal import DataCore
 package import DataService
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The SQL catalog in the transactional store, with a cache for one process.
 package final class ReplicatedCatalog: CatalogStore {

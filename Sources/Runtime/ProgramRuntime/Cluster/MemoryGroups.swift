@@ -1,8 +1,8 @@
 internal import ClusterCore
 internal import ClusterService
 internal import CoreTypes
+internal import Locks
 internal import RaftKV
-internal import Synchronization
 
 /// The in-memory Raft groups of a program that has neither a cluster nor a state directory.
 ///

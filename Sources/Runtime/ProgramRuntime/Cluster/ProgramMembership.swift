@@ -1,8 +1,8 @@
 package import ClusterService
 package import DataService
 package import Engine
+internal import Locks
 package import ServingService
-internal import Synchronization
 
 /// A program's membership in a cluster that it has joined.
 package protocol ClusterMembership: Sendable {

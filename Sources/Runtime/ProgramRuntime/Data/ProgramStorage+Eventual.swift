@@ -4,8 +4,8 @@ internal import EventualService
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The eventually consistent data of a program that has no cluster.
 ///

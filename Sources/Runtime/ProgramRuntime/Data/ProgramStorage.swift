@@ -1,11 +1,11 @@
-internal import JobExecution
 internal import ClusterService
 internal import DataCore
 internal import DataService
 internal import Environment
 internal import FluentSyntax
+internal import JobExecution
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The transactional store of a running program: either the cluster's store or a local one.
 ///

@@ -5,8 +5,8 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A stream that runs in a cluster job's worker process, on behalf of top-level program code that runs in this process.
 final class DelegatedStream: JobDriver {

@@ -3,8 +3,8 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// The component of a worker process that runs the streams submitted by the program's top-level code, which runs on the

@@ -1,10 +1,10 @@
 internal import ClusterService
 internal import CoreTypes
 internal import Environment
-internal import JobsCore
 internal import JobExecution
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A job that runs on a cluster on behalf of a program in this process.
 final class ClusterJob: JobDriver {

@@ -1,6 +1,3 @@
-internal import JobManagement
-internal import StreamingSQL
-internal import QueryExecution
 internal import ConnectorKit
 internal import CoreTypes
 internal import DataService
@@ -9,10 +6,13 @@ internal import Environment
 internal import EventualService
 internal import FluentSyntax
 internal import JobExecution
+internal import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
+internal import QueryExecution
 package import SecureChannels
-internal import Synchronization
+internal import StreamingSQL
 internal import Telemetry
 package import WorkerService
 

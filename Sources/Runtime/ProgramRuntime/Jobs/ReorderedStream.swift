@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import Engine
 internal import FluentSyntax
 internal import JobExecution
-internal import Synchronization
+internal import Locks
 
 /// A stream that optimistically assumes time-ordered input, and reruns without that assumption if a record is out of
 /// order.

@@ -1,9 +1,9 @@
-internal import JobsCore
 internal import Environment
 internal import JobExecution
 internal import JobManagement
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// A launcher that asks a program's manager to start workers on other nodes for the program's streams and jobs.

@@ -1,11 +1,11 @@
-internal import JobsCore
 internal import CoreTypes
 internal import Environment
 internal import FluentSyntax
-internal import JobPlan
 internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A job or a stream that runs in this process.
 protocol JobDriver: Sendable {

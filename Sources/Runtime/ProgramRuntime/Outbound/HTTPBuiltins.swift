@@ -4,8 +4,8 @@ internal import Environment
 internal import FluentSyntax
 internal import HTTPCalls
 internal import HTTPCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import Telemetry
 
 /// The handler for `http-get`, `http-post` and `http-request` at the top level.

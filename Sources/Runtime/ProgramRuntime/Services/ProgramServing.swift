@@ -3,9 +3,9 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
+internal import Locks
 internal import ServingCore
 internal import ServingService
-internal import Synchronization
 
 /// The interface between a running program's top-level code and the services that the program defines.
 ///

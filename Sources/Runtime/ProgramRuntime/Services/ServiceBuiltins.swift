@@ -1,8 +1,8 @@
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import Platform
 internal import ServingService
-internal import Synchronization
 internal import Telemetry
 
 /// The handler for the service builtins at the top level: calls, health checks and circuit breakers.

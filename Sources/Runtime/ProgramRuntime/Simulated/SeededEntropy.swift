@@ -1,6 +1,6 @@
 internal import CoreTypes
 internal import Environment
-internal import Synchronization
+internal import Locks
 
 /// A deterministic, seeded source of random numbers.
 final class SeededEntropy: Entropy {

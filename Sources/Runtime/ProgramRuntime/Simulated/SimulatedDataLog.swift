@@ -6,8 +6,8 @@ package import DataCore
 package import DataService
 internal import Engine
 internal import Environment
+internal import Locks
 package import Platform
-internal import Synchronization
 
 /// The transactional store of a program whose actors are simulated.
 ///

@@ -1,9 +1,9 @@
 internal import CatalogCore
 internal import Columns
+internal import Locks
 internal import QueryExecution
 internal import SQLBinder
 internal import SQLServer
-internal import Synchronization
 internal import WireFormat
 
 /// The execution of one HTTP request.

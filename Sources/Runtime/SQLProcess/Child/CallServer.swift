@@ -1,10 +1,10 @@
 internal import Columns
 internal import CoreTypes
 internal import Environment
+internal import Locks
 internal import Platform
 internal import QueryExecution
 internal import SQLServer
-internal import Synchronization
 internal import WireFormat
 
 /// The part of a SQL process that serves HTTP requests, each on its own thread, and keeps their sessions.

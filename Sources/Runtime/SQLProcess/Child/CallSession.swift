@@ -1,8 +1,8 @@
 internal import Columns
 internal import JobExecution
+internal import Locks
 internal import QueryExecution
 internal import SQLBinder
-internal import Synchronization
 
 /// The settings and temporary objects of an HTTP client.
 ///

@@ -1,7 +1,7 @@
 internal import Columns
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The body of a response, which is complete before its first byte is sent, so that the status reports every failure.
 final class ResponseSpool: Sendable {

@@ -4,13 +4,13 @@ internal import DataService
 internal import Environment
 internal import JobExecution
 internal import JobManagement
+internal import Locks
 internal import Platform
 package import ProgramRuntime
 internal import QueryExecution
 internal import SQLServer
 internal import SecureChannels
 internal import StreamingSQL
-internal import Synchronization
 internal import ViewService
 
 /// The SQL process of a node, which parses and runs the statements of all clients.

@@ -1,5 +1,5 @@
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 
 /// A connection between a node and its SQL process, on which both sides send requests.

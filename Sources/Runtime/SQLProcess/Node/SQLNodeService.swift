@@ -3,9 +3,9 @@ package import ClusterService
 package import CoreTypes
 package import DataService
 internal import Environment
+internal import Locks
 internal import Platform
 package import ProgramRuntime
-internal import Synchronization
 package import ViewService
 
 extension ServiceKind {

@@ -6,8 +6,8 @@ package import DataCore
 package import DataService
 package import Engine
 package import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import Telemetry
 
 /// A service that runs this node's share of the actors for all active jobs.

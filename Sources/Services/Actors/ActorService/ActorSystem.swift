@@ -6,8 +6,8 @@ package import DataService
 package import Engine
 package import Environment
 package import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import Telemetry
 
 /// A thread pool that delivers messages to a program's actors, whose mailboxes and states are stored in a ``DataLog``.

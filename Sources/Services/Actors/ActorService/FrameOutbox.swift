@@ -2,7 +2,7 @@ internal import ClusterCore
 internal import ClusterService
 internal import CoreTypes
 internal import DataCore
-internal import Synchronization
+internal import Locks
 
 /// The frames of transient actors that are waiting to be sent to other nodes, in order.
 ///

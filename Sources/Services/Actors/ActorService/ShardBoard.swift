@@ -1,7 +1,7 @@
 internal import ActorsCore
 internal import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The shared state of a ``TransientSystem``'s threads, and the signals that they use to wake each other.
 ///

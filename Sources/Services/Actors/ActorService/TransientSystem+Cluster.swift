@@ -2,8 +2,8 @@ package import ActorsCore
 internal import DataCore
 internal import DataService
 internal import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The handling of events from the log, from other nodes and from timers.
 extension TransientSystem {

@@ -5,8 +5,8 @@ internal import DataCore
 internal import DataService
 package import Engine
 internal import Environment
+internal import Locks
 package import Platform
-internal import Synchronization
 internal import Telemetry
 
 /// A thread pool that runs a program's transient actors in one process.

@@ -1,7 +1,7 @@
+internal import Locks
 package import ObjectStorage
 internal import Platform
 package import Storage
-internal import Synchronization
 
 /// The savepoint in a bucket from which a program starts, and whether the program takes over its sinks.
 package struct SavepointAddress: Sendable {

@@ -3,7 +3,7 @@ package import ClusterService
 internal import CoreTypes
 package import DataCore
 internal import Environment
-internal import Synchronization
+internal import Locks
 internal import WireFormat
 
 /// A node's interface to the cluster's transactional store.

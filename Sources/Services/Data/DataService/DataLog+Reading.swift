@@ -1,6 +1,6 @@
 package import DataCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// Reads of the local replica, for threads that may block briefly.
 extension DataLog {

@@ -1,5 +1,5 @@
 internal import DataCore
-internal import Synchronization
+internal import Locks
 
 /// The ``MapCache`` that all subtasks of a process share for one map.
 ///

@@ -2,8 +2,8 @@ internal import ClusterService
 package import DataCore
 package import Environment
 package import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A writer that commits to the store in order and exactly once, on behalf of a program's top-level code and of
 /// transient actors.

@@ -2,8 +2,8 @@ package import ClusterService
 internal import CoreTypes
 package import DataCore
 package import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// An in-memory ``DataStore`` for programs that run on one machine.
 ///

@@ -5,8 +5,8 @@ package import Engine
 package import Environment
 internal import EventualCore
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 extension ServiceKind {
     /// The service for eventually consistent data.

@@ -2,8 +2,8 @@ internal import Engine
 internal import Environment
 internal import EventualCore
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The background thread that runs the replica's steps and performs their effects.
 extension LocalEventualStore {

@@ -2,8 +2,8 @@ package import Engine
 package import Environment
 package import EventualCore
 package import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The eventually consistent data of this process, with the thread that stores and replicates it.
 ///

@@ -2,7 +2,7 @@ package import ClusterService
 package import Engine
 internal import EventualCore
 package import FluentSyntax
-internal import Synchronization
+internal import Locks
 
 /// A client for a cluster's eventually consistent data, used by a program that connects to a node over HTTP.
 ///

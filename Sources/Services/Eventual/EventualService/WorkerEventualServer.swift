@@ -2,8 +2,8 @@ internal import ClusterService
 package import Engine
 package import Environment
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A server that gives worker processes access to their parent process's eventually consistent data.
 ///

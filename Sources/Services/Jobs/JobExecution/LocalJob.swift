@@ -1,10 +1,10 @@
 package import ConnectorKit
-package import JobsCore
 package import CoreTypes
 package import Engine
 package import FluentSyntax
+package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import Telemetry
 package import WorkerService
 

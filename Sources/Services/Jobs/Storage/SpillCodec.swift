@@ -1,6 +1,6 @@
 internal import Compression
 internal import Engine
-private import Synchronization
+private import Locks
 
 /// A codec that compresses and decompresses spill blocks, using a buffer that it owns.
 @safe

@@ -1,6 +1,6 @@
 internal import Engine
 internal import Environment
-private import Synchronization
+private import Locks
 
 /// A spill file shared by all sorted runs of a job, divided into extents that each belong to one run.
 ///

@@ -1,7 +1,7 @@
 internal import Dispatch
 internal import Glibc
 package import HTTPCore
-internal import Synchronization
+internal import Locks
 
 /// A resolver that looks up the addresses of a host name without blocking the caller.
 package protocol NameResolver: Sendable {

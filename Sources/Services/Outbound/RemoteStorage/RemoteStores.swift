@@ -1,10 +1,10 @@
 package import ConnectorKit
 internal import Glibc
 internal import HTTPCore
+internal import Locks
 package import ObjectStorage
 internal import PathCalls
 internal import Platform
-internal import Synchronization
 
 /// The buckets, web servers and web services of one run.
 ///

@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import Environment
 internal import HTTPCore
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 
 /// The files of a web server, which can only be read.
 ///

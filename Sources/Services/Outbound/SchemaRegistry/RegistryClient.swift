@@ -3,9 +3,9 @@ internal import ConnectorKit
 internal import Dispatch
 internal import HTTPCalls
 internal import HTTPCore
+internal import Locks
 internal import Platform
 internal import RecordCodecs
-internal import Synchronization
 internal import TableKit
 internal import WireFormat
 

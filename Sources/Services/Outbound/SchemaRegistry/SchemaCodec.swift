@@ -1,7 +1,7 @@
 internal import Columns
 internal import ConnectorKit
+internal import Locks
 internal import RecordCodecs
-internal import Synchronization
 internal import TableKit
 internal import WireFormat
 

@@ -1,5 +1,5 @@
 package import Columns
-private import Synchronization
+private import Locks
 
 /// A catalog in memory, on which statements can be tried without any effect.
 package final class MemoryCatalog: CatalogStore {

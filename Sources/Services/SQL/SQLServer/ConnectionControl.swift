@@ -1,10 +1,10 @@
 internal import Columns
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import PostgresProtocol
 internal import QueryExecution
-internal import Synchronization
 
 /// The part of a connection that other threads use: its deadlines, its cancellation and its notices.
 final class ConnectionControl: Sendable {

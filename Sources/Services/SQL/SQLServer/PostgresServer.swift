@@ -2,11 +2,11 @@ internal import Columns
 package import Credentials
 package import Environment
 package import JobExecution
+internal import Locks
 package import Platform
 internal import PostgresProtocol
 package import QueryExecution
 package import SecureChannels
-internal import Synchronization
 
 /// The metrics of a ``PostgresServer``, of which the first three are gauges.
 package struct ServerCounters: Hashable, Sendable {

@@ -1,8 +1,8 @@
 internal import Columns
+internal import Locks
 internal import Platform
 package import QueryExecution
 package import SQLBinder
-internal import Synchronization
 
 /// The clients of a node, and the queue that limits how many of their queries run at the same time.
 ///

@@ -4,10 +4,10 @@ internal import CoreTypes
 internal import Environment
 internal import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryExecution
 internal import Storage
-internal import Synchronization
 
 /// The state, health and size of a materialized view, as shown in `weir.views` and in metrics.
 struct ViewSample: Sendable {

@@ -1,8 +1,8 @@
 internal import Environment
 internal import FluentSyntax
+internal import Locks
 internal import Platform
 internal import ServingCore
-internal import Synchronization
 
 /// A dispatcher that carries out the decisions of a ``CallRouter`` and runs incoming calls on this node's service
 /// instances.

@@ -2,9 +2,9 @@ internal import DataCore
 internal import DataService
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import NIOCore
 internal import NIOPosix
-internal import Synchronization
 
 /// A watcher that serves long polls for map changes from this node's replica, on behalf of event streams.
 ///

@@ -1,8 +1,8 @@
 internal import ActorService
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A monitor that runs a health check periodically and stores the latest result.
 ///

@@ -1,8 +1,8 @@
 internal import ActorService
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import Telemetry
 
 /// The resources that the services, health checks and consumers of one program share on this node.

@@ -4,9 +4,9 @@ internal import DataService
 package import Engine
 internal import Environment
 package import FluentSyntax
+internal import Locks
 internal import Platform
 internal import ServingCore
-internal import Synchronization
 
 /// The services, health checks, consumers and circuit breakers of one program on one node.
 ///

@@ -4,11 +4,11 @@ internal import DataCore
 internal import DataService
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import NIOCore
 internal import NIOPosix
 internal import Platform
 internal import ServingCore
-internal import Synchronization
 
 /// A consumer that leases items from a queue and runs a task for each.
 ///

@@ -4,9 +4,9 @@ package import DataService
 package import Engine
 internal import Environment
 package import FluentSyntax
+internal import Locks
 internal import Platform
 package import ServingCore
-internal import Synchronization
 
 /// The host that runs the services of all programs in one process and announces them to the other nodes.
 ///

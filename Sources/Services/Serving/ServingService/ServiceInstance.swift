@@ -4,9 +4,9 @@ internal import CoreTypes
 internal import Engine
 internal import Environment
 internal import FluentSyntax
+internal import Locks
 internal import Platform
 internal import ServingCore
-internal import Synchronization
 internal import Telemetry
 
 /// The trace span of a request or call.

@@ -2,9 +2,9 @@ package import ClusterCore
 package import ClusterService
 package import CoreTypes
 internal import FoundationEssentials
+internal import Locks
 internal import Platform
 package import ServingCore
-internal import Synchronization
 internal import WireFormat
 
 extension ServiceKind {

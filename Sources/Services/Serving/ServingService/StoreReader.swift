@@ -5,10 +5,10 @@ internal import DataService
 internal import DequeModule
 internal import Engine
 internal import FluentSyntax
+internal import Locks
 internal import NIOCore
 internal import NIOPosix
 internal import Platform
-internal import Synchronization
 
 /// A non-blocking reader that performs linearizable reads of the transactional store on behalf of tasks.
 ///

@@ -1,6 +1,6 @@
 internal import ConnectorKit
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 
 /// The source for `distributed-files` with `:follow true` in a bucket, where each version of an object is a split.
 ///

@@ -1,6 +1,6 @@
 internal import ConnectorKit
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 
 /// The objects in buckets and on web servers that the patterns of a source match.
 ///

@@ -1,6 +1,6 @@
 internal import ConnectorKit
+private import Locks
 internal import ObjectStorage
-private import Synchronization
 
 /// The `distributed-path` sink of a batch job for a folder in a bucket.
 ///

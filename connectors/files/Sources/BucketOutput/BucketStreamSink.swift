@@ -1,6 +1,6 @@
 internal import ConnectorKit
+private import Locks
 internal import ObjectStorage
-private import Synchronization
 
 /// The streaming `distributed-path` sink for a folder in a bucket.
 ///

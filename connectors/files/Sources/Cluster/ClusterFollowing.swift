@@ -1,6 +1,6 @@
 internal import ConnectorKit
+private import Locks
 internal import Platform
-private import Synchronization
 
 /// The discovery of a source's followed files on all nodes of a cluster.
 ///

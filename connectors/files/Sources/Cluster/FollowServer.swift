@@ -1,6 +1,6 @@
 internal import ConnectorKit
 internal import CoreTypes
-private import Synchronization
+private import Locks
 
 /// A server that follows the files of this machine for streams that run elsewhere.
 ///

@@ -1,6 +1,6 @@
 internal import ConnectorKit
+private import Locks
 internal import Platform
-private import Synchronization
 
 /// A thread that fetches the records of one reader from one node, one reply ahead of that reader.
 final class NodeFeed: Sendable {

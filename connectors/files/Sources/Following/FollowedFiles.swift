@@ -1,6 +1,6 @@
 internal import ConnectorKit
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// A wrapper that performs the I/O for a ``FileTracker`` and is shared by all threads of a process.
 ///

@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import CoreTypes
 private import Glibc
+private import Locks
 internal import PathCalls
-private import Synchronization
 
 /// A pipe that is accessed by path: a FIFO, `/dev/stdin`, or a process substitution such as `/dev/fd/63`.
 enum NamedPipe {

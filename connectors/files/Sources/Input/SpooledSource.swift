@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import CoreTypes
 private import Glibc
+private import Locks
 internal import PathCalls
-private import Synchronization
 
 /// A temporary file that holds the contents of a pipe.
 ///

@@ -1,6 +1,6 @@
 public import ConnectorKit
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// The standard input of the process, which can be read only once.
 public enum StandardInput {

@@ -1,4 +1,4 @@
-private import Synchronization
+private import Locks
 
 /// A registry of the output directories that sinks in this process are writing or have written.
 ///

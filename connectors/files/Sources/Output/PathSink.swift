@@ -1,6 +1,6 @@
 public import ConnectorKit
 private import Glibc
-private import Synchronization
+private import Locks
 
 /// The options for writing an output directory.
 struct PathSinkOptions: Sendable {

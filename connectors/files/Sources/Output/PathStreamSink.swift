@@ -1,7 +1,7 @@
 public import ConnectorKit
 private import Glibc
+private import Locks
 internal import PathCalls
-private import Synchronization
 
 /// The streaming `distributed-path` sink, which adds completed part files to a directory.
 ///

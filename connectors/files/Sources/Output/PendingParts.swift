@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Glibc
+private import Locks
 internal import PathCalls
-private import Synchronization
 
 /// The committed part files of a stream with `:roll-after`, which are hidden until they are merged into larger files.
 ///

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Environment
+private import Locks
 private import Platform
-private import Synchronization
 
 /// A writer that encodes part files on a worker's own disk, and sends them to the manager that has the output directory.
 ///

@@ -1,7 +1,7 @@
 package import ConnectorKit
 private import Glibc
+private import Locks
 internal import PathCalls
-private import Synchronization
 
 /// A sink that writes a single file, which it creates or replaces atomically.
 ///

@@ -3,8 +3,8 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The earlier jobs that a job must wait for before it starts.
 struct JobPrerequisites: Sendable {

@@ -5,7 +5,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 
 /// The place of a submitted job in the ledger of its program.
 struct BatchSubmission: Sendable {

@@ -1,5 +1,5 @@
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 
 /// The jobs that a program has submitted, and the dependencies between them.
 ///

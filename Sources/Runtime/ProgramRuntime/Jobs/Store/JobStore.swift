@@ -5,8 +5,8 @@ internal import Engine
 internal import Environment
 internal import FluentSyntax
 internal import JobManagement
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// Access to the transactional store, shared by the jobs of one program or one worker process.

@@ -2,8 +2,8 @@ internal import DataService
 internal import Engine
 internal import Environment
 internal import FluentSyntax
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A local cache of one map, together with the thread that keeps it up to date.
 ///

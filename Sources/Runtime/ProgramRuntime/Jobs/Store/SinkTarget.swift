@@ -6,8 +6,8 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 internal import JobPlan
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A resolver that maps an actor type name to the mailboxes that a sink writes to.
 struct SinkActors: Sendable {

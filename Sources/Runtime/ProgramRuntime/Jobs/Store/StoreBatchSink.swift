@@ -1,9 +1,9 @@
-internal import JobExecution
 internal import ConnectorKit
 internal import DataCore
 internal import DataService
 internal import Engine
-internal import Synchronization
+internal import JobExecution
+internal import Locks
 
 /// A batch job sink that writes to a map, a queue or an actor type.
 ///

@@ -3,8 +3,8 @@ internal import CoreTypes
 internal import DataService
 internal import Engine
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The encoded records of one page of a queue or a change feed.
 private struct FetchedPage: Sendable {

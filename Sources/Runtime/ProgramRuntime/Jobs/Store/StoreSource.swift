@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import DataService
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A stream source that reads a queue or the change feed of a map.
 ///

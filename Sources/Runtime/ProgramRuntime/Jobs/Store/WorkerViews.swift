@@ -1,8 +1,8 @@
 internal import CatalogCore
 internal import Columns
 internal import DataService
+internal import Locks
 internal import QueryExecution
-internal import Synchronization
 internal import ViewService
 
 /// The materialized views that a job reads through its node.

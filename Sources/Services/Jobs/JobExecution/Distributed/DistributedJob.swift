@@ -1,11 +1,11 @@
 internal import ConnectorKit
-package import JobsCore
 package import CoreTypes
 package import Engine
 internal import Environment
+package import JobsCore
+internal import Locks
 internal import Platform
 package import SecureChannels
-internal import Synchronization
 package import Telemetry
 package import WorkerService
 

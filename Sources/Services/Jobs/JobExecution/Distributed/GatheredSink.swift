@@ -1,6 +1,6 @@
 internal import ConnectorKit
 internal import Engine
-internal import Synchronization
+internal import Locks
 internal import WorkerService
 
 /// A sink that writes output on behalf of workers that cannot reach the target, and commits it together with the parts

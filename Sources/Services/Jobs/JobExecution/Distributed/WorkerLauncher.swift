@@ -1,7 +1,7 @@
-package import JobsCore
 package import Environment
+package import JobsCore
+internal import Locks
 package import Platform
-internal import Synchronization
 package import WorkerService
 
 /// A launcher of worker processes for jobs, on this machine or on other nodes.

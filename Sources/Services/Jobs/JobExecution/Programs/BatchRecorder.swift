@@ -2,9 +2,9 @@ package import ConnectorKit
 package import CoreTypes
 internal import Environment
 package import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// The access of a running program to its own entry in a cluster's job catalog.
 package struct OwnJob: Sendable {

@@ -1,5 +1,5 @@
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import WorkerService
 
 /// The streams that a program's top-level code has submitted on the job manager, to be run by a worker process.

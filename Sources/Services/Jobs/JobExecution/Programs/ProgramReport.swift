@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import FoundationEssentials
 package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A record of a submitted program's output and jobs, kept to serve later status requests.
 package final class ProgramReport: RunObserver {

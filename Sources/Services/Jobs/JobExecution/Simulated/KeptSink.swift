@@ -1,5 +1,5 @@
 package import ConnectorKit
-internal import Synchronization
+internal import Locks
 
 /// A sink that keeps a simulated job's output in memory, so that nothing outside this process changes.
 ///

@@ -1,10 +1,10 @@
 internal import ConnectorKit
-package import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
+package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import WorkerService
 
 /// A single-threaded simulation of a batch job, in which a seed determines worker delays, slowdowns and failures.

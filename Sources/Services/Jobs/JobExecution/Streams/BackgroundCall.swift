@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A call to an external system that runs on its own thread, so that a stream's control thread never blocks on it.
 final class BackgroundCall<Value: Sendable>: Sendable {

@@ -1,7 +1,7 @@
 internal import Environment
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// A check that reads every blob of a checkpoint, in parallel on all processors, before the checkpoint is used.
 ///

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Engine
 internal import Environment
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The data from which a checkpoint is written.

@@ -1,6 +1,6 @@
 internal import ConnectorKit
+internal import Locks
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The identity of a stream split, which consists of the source index and the source's own name for the split.

@@ -1,7 +1,7 @@
-internal import JobsCore
 package import CoreTypes
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A stream that runs in several processes, and restarts from its newest checkpoint if one of them is lost.
 package final class RestartingStream: Sendable {

@@ -4,8 +4,8 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
+internal import Locks
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The one-time warnings about suspicious event times and keys in a stream's records.

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 package import WorkerService
 
 /// The settings for distributing a stream over worker processes.

@@ -1,13 +1,13 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Counters
-internal import JobsCore
 package import Engine
 internal import Environment
 internal import JobPlan
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 extension StreamJob {

@@ -1,11 +1,11 @@
 internal import ConnectorKit
-internal import JobsCore
 package import CoreTypes
 package import Engine
 package import FluentSyntax
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 package import Telemetry
 package import WorkerService
 

@@ -1,11 +1,11 @@
 internal import ConnectorKit
-internal import JobsCore
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The methods that carry out the decisions of ``CheckpointCoordinator``.

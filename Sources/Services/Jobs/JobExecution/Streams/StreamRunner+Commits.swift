@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// The calls that publish a stream's output.

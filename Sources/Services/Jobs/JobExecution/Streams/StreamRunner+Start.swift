@@ -1,12 +1,12 @@
-internal import CoreTypes
-internal import JobPlan
 internal import ConnectorKit
-internal import JobsCore
+internal import CoreTypes
 internal import Engine
 internal import Environment
+internal import JobPlan
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The startup of a stream, which may wait for external systems.

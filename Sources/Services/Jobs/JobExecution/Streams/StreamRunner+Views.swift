@@ -3,9 +3,9 @@ internal import CoreTypes
 internal import Engine
 internal import JobPlan
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import TableKit
 internal import WorkerService
 

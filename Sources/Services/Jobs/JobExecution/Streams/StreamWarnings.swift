@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The warnings that one run of a stream logs and keeps for its status.
 ///

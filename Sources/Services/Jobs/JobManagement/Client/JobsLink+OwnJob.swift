@@ -2,8 +2,8 @@ internal import ClusterService
 internal import ConnectorKit
 package import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 extension JobsLink {
     /// The number of attempts of a call, each of which waits for a leader, after which the program fails.

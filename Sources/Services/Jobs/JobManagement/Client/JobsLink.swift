@@ -4,8 +4,8 @@ package import CoreTypes
 package import Environment
 internal import JobExecution
 package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 package import WorkerService
 

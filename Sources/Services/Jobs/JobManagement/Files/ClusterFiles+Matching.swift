@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import CoreTypes
 internal import JobExecution
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The decision what a pattern matches on a cluster, which is the same for all kinds of job.
 extension ClusterFiles {

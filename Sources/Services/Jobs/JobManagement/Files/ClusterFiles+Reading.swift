@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import CoreTypes
 package import JobExecution
+internal import Locks
 internal import PathCalls
-internal import Synchronization
 package import WorkerService
 
 /// The placement of readers beside their files, and the reading of a file that is nevertheless elsewhere.

@@ -4,8 +4,8 @@ internal import CoreTypes
 internal import Environment
 package import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The files of all nodes, as one program sees them in one process.
 ///

@@ -3,8 +3,8 @@ internal import CoreTypes
 internal import Engine
 internal import Environment
 internal import JobExecution
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 internal import WorkerService
 

@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import JobExecution
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A client that asks nodes which files they can see.
 struct FileSurvey: Sendable {

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Environment
 internal import JobExecution
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// A responder that reports to other nodes which files this node can see.

@@ -1,8 +1,8 @@
 internal import ClusterService
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The shell of ``GroupCommit``, which proposes the checkpoints of all streams that a node manages.
 ///

@@ -2,8 +2,8 @@ internal import ClusterService
 internal import CoreTypes
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A run's pending requests to replicate its checkpoints to other nodes.
 ///

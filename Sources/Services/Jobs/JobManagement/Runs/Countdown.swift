@@ -1,5 +1,5 @@
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A latch that waits for a number of responses.
 final class Countdown: Sendable {

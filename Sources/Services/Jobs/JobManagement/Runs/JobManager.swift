@@ -3,8 +3,8 @@ package import CoreTypes
 internal import Environment
 internal import FoundationEssentials
 package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import Telemetry
 
 /// A service that runs a cluster's programs and hosts worker processes for programs managed by other nodes.

@@ -1,5 +1,5 @@
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 
 /// The metric histories that the dashboard plots for the jobs that this node manages.
 ///

@@ -3,8 +3,8 @@ internal import CoreTypes
 internal import Environment
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import Telemetry
 
 /// One run of a program that has streams and also uses actors, data or other services of the nodes.

@@ -1,9 +1,9 @@
-internal import JobsCore
 internal import ConnectorKit
 internal import Environment
 internal import FoundationEssentials
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A connector resolver that redirects the standard output of batch jobs to files on the managing node, where `weir
 /// results` finds them.

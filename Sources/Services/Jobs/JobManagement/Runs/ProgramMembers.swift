@@ -2,8 +2,8 @@ internal import ClusterService
 internal import CoreTypes
 internal import JobExecution
 internal import JobsCore
+private import Locks
 internal import Platform
-private import Synchronization
 internal import WorkerService
 
 /// The additional workers that the process of a program with streams has requested.

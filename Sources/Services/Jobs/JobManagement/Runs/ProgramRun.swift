@@ -6,9 +6,9 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import SecureChannels
-internal import Synchronization
 internal import Telemetry
 
 /// One run of a locally managed job.

@@ -1,7 +1,7 @@
 internal import ClusterService
 internal import CoreTypes
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 
 /// A recorder that writes the locations of each run's workers to the log.
 ///

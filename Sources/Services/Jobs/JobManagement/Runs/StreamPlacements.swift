@@ -1,6 +1,6 @@
-internal import JobsCore
 internal import CoreTypes
-internal import Synchronization
+internal import JobsCore
+internal import Locks
 
 /// The placement of stream workers on nodes.
 ///

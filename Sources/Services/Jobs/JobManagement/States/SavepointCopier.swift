@@ -1,9 +1,9 @@
 internal import ClusterService
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// A service that exports a job's stream state as a savepoint, to a directory on this node that the cluster does not
 /// manage.

@@ -2,9 +2,9 @@ internal import ClusterService
 internal import CoreTypes
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// A store for the stream state on this node's disk.
 ///

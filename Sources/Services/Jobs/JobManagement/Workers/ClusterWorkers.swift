@@ -1,11 +1,11 @@
 internal import ClusterService
 internal import CoreTypes
 internal import Environment
-internal import JobsCore
 internal import JobExecution
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import SecureChannels
-internal import Synchronization
 internal import WorkerService
 
 /// One node's view of the cluster's worker processes.

@@ -1,10 +1,10 @@
 internal import ClusterService
 internal import CoreTypes
 internal import Environment
-internal import JobsCore
 internal import JobExecution
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// A launcher for the workers that run the subtasks of one job.

@@ -1,5 +1,5 @@
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The most recent log output of this node's worker processes since the node started, by job.
 ///

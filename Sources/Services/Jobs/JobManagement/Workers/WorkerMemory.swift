@@ -1,8 +1,8 @@
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import MemoryShare
 internal import Platform
-internal import Synchronization
 
 /// The file through which a node passes its workers their parts of its memory, so that they need no thread to poll it.
 package enum MemoryBoard {

@@ -1,6 +1,6 @@
 package import Engine
 package import Environment
-private import Synchronization
+private import Locks
 
 /// A cold tier that stores keyed state in RocksDB, with one database per table in a scratch directory.
 ///

@@ -1,5 +1,5 @@
 internal import Environment
-private import Synchronization
+private import Locks
 
 /// The blobs of a stream on a cluster, as one of its workers sees them.
 ///

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
-internal import Synchronization
+internal import Locks
 
 /// A source of CSV files that several subtasks read in parallel.
 ///

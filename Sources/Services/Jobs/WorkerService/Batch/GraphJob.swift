@@ -1,9 +1,8 @@
-package import Engine
 package import ConnectorKit
 package import CoreTypes
 package import Engine
 package import JobsCore
-internal import Synchronization
+internal import Locks
 package import WireFormat
 
 /// A batch job whose stages form a directed acyclic graph, such as a SQL query.

@@ -1,6 +1,6 @@
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 
 /// The destination for batches sent to one subtask of the next stage.

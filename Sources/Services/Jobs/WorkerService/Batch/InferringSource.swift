@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import Engine
 package import JobPlan
-internal import Synchronization
+internal import Locks
 
 /// A source of CSV files with `:types 'infer`, which ensures that all splits use the same column types.
 ///

@@ -1,8 +1,8 @@
 package import ConnectorKit
 package import Engine
 internal import JobPlan
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 
 /// The lookup tables of a batch job.
 ///

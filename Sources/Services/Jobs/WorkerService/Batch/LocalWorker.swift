@@ -1,8 +1,8 @@
 package import CoreTypes
 package import Environment
 package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A thread pool that runs the regions (sets of subtasks that start together) of a single-process job.
 ///

@@ -1,6 +1,6 @@
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A unit of work that a worker thread runs in steps.
 protocol Subtask: AnyObject {

@@ -1,6 +1,6 @@
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A set of pinned threads, each of which runs its subtasks one step at a time in round-robin order.
 ///

@@ -1,7 +1,7 @@
 package import ConnectorKit
 package import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import WireFormat
 
 /// A multithreaded scan of CSV splits that collects the information needed to infer column types.

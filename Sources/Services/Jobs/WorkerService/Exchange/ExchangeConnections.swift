@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// The connections of one region, which are closed together.
 ///

@@ -1,5 +1,5 @@
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 internal import WireFormat
 
 // SAFETY: a batch has one owner at a time, as ``RecordBatch`` requires.

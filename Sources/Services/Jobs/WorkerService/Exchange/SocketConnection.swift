@@ -1,7 +1,7 @@
 internal import Environment
+internal import Locks
 internal import Platform
 internal import SecureChannels
-internal import Synchronization
 
 /// A connection that uses a socket directly, with one thread for reading and one for writing.
 final class SocketConnection: ExchangeConnection, ByteSource {

@@ -1,5 +1,5 @@
 package import Environment
-internal import Synchronization
+internal import Locks
 internal import WireFormat
 
 /// The loopback address that a worker uses to connect to its parent process.

@@ -1,8 +1,8 @@
-package import JobsCore
 package import Environment
+package import JobsCore
+internal import Locks
 internal import NIOCore
 package import SecureChannels
-internal import Synchronization
 internal import WireFormat
 
 /// The manager's side of the connections to the workers of one job.

@@ -3,8 +3,8 @@ internal import CoreTypes
 internal import Engine
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The regions (sets of subtasks that start together) that one worker runs, and the progress that it has reported.
 ///

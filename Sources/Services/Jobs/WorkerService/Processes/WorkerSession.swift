@@ -1,13 +1,13 @@
 internal import ConnectorKit
-package import JobsCore
 internal import CoreTypes
 package import Engine
 package import Environment
 internal import JobPlan
+package import JobsCore
+internal import Locks
 internal import NIOCore
 internal import Platform
 package import SecureChannels
-internal import Synchronization
 internal import WireFormat
 
 /// A compiled batch job with the resources that a worker process needs to run it.

@@ -1,5 +1,5 @@
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A queue that reports to a subtask the outcomes of the checkpoints for which it has taken a snapshot.
 ///

@@ -1,7 +1,7 @@
 internal import Engine
 package import JobsCore
+internal import Locks
 package import Platform
-internal import Synchronization
 
 /// The time up to which the source subtasks of one process have processed all input.
 ///

@@ -1,7 +1,7 @@
 package import ConnectorKit
 package import Engine
+internal import Locks
 internal import Storage
-internal import Synchronization
 
 /// A gate that delays a stream's output until all input has been read, for sinks that display output immediately.
 ///

@@ -1,6 +1,6 @@
 internal import Engine
 package import JobsCore
-internal import Synchronization
+internal import Locks
 internal import WireFormat
 
 /// The record counts of one subtask of a source or stage since the run started.

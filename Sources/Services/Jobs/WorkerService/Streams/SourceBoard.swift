@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// A shared table in which the source subtasks of a stream publish their progress in event time.
 ///

@@ -1,7 +1,7 @@
 internal import Engine
+internal import Locks
 internal import MemoryShare
 internal import Platform
-internal import Synchronization
 
 /// A subtask of a stage downstream of the source.
 ///

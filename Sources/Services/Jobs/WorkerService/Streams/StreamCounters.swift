@@ -1,6 +1,6 @@
 package import CoreTypes
 package import Engine
-internal import Synchronization
+internal import Locks
 
 /// Counters of the work that a stream's subtasks have done so far, for display.
 ///

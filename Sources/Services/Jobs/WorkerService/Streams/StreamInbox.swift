@@ -1,6 +1,6 @@
 internal import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The bounded input queues of one subtask, one for each upstream subtask.
 ///

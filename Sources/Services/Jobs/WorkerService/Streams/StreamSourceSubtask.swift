@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The interface through which a worker thread runs one subtask of a stream.
 protocol StreamSubtask: AnyObject {

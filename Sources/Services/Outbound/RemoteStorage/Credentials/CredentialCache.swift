@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Environment
 internal import HTTPCore
+internal import Locks
 internal import ObjectStorage
 internal import Platform
-internal import Synchronization
 
 /// The credentials that sign requests.
 struct AccessKeys: Sendable, CustomStringConvertible {

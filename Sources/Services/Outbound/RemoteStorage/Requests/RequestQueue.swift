@@ -2,9 +2,9 @@ internal import ConnectorKit
 internal import Environment
 internal import HTTPCalls
 internal import HTTPCore
+internal import Locks
 internal import ObjectStorage
 internal import Platform
-internal import Synchronization
 
 extension OutboundClient.Configuration {
     /// Returns a configuration with the proxies and certificate authorities that AWS tools would use.

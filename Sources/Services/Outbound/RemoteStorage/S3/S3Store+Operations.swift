@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import HTTPCore
+internal import Locks
 internal import ObjectStorage
-internal import Synchronization
 
 extension S3Store: ObjectStore {
     /// The maximum number of pages of open uploads, beyond which their listing fails.

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Environment
 internal import HTTPCore
+internal import Locks
 internal import ObjectStorage
 internal import Platform
-internal import Synchronization
 
 /// A bucket of S3 or of a compatible server.
 final class S3Store: Sendable {

@@ -1,7 +1,7 @@
 internal import Columns
+internal import Locks
 internal import QueryEngine
 internal import QueryPlan
-internal import Synchronization
 
 /// A store for the intermediate rows that stages produce.
 ///

@@ -1,6 +1,6 @@
+internal import Locks
 internal import Platform
 internal import QueryEngine
-internal import Synchronization
 
 /// Returns freed memory to the kernel while a query that spills is above its memory limit.
 ///

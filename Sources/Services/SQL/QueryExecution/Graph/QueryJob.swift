@@ -3,9 +3,9 @@ package import ConnectorKit
 internal import CoreTypes
 package import Engine
 package import JobsCore
+internal import Locks
 package import QueryEngine
 package import QueryPlan
-internal import Synchronization
 package import WorkerService
 
 /// The destination of one of a query's results.

@@ -1,7 +1,7 @@
 internal import Columns
+internal import Locks
 internal import QueryEngine
 internal import QueryPlan
-internal import Synchronization
 
 /// The state that the subtasks of a stage share within a process.
 final class SharedStage: Sendable {

@@ -2,10 +2,10 @@ package import CatalogCore
 package import Columns
 package import JobExecution
 package import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryEngine
 internal import QueryPlan
-internal import Synchronization
 package import Telemetry
 
 /// The options for running SQL statements.

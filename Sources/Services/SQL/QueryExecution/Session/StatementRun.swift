@@ -2,11 +2,11 @@ internal import Columns
 internal import CoreTypes
 internal import FluentSyntax
 internal import JobExecution
+internal import Locks
 internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
-internal import Synchronization
 
 /// The execution of one batch of statements in order, which defers the writes that can run as one job.
 final class StatementRun: StatementComponent {

@@ -1,6 +1,6 @@
 internal import Expressions
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The time zone files that a session has used, each of which is read once and sent to the workers of its jobs.
 final class ZoneStore: ZoneDatabase {

@@ -1,8 +1,8 @@
 internal import Columns
 internal import CoreTypes
+internal import Locks
 internal import Platform
 internal import QueryEngine
-internal import Synchronization
 
 /// The disk space that the unread results of one session occupy.
 final class SpilledResults: Sendable {

@@ -1,6 +1,6 @@
 internal import Columns
+internal import Locks
 internal import SQLBinder
-internal import Synchronization
 
 /// The calls of `set_config` that a query has evaluated, which its connection applies afterwards.
 final class SettingChanges: Sendable {

@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// A value on which several operators of one process agree at each barrier.
 final class BarrierValue<Value: Sendable>: Sendable {

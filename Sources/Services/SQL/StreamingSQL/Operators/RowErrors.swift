@@ -1,6 +1,6 @@
 internal import Columns
+internal import Locks
 internal import StreamOperators
-internal import Synchronization
 internal import WireFormat
 
 /// The rows on which the expressions of a materialized view fail, and that have not been retracted.

@@ -1,9 +1,9 @@
 package import Columns
 internal import CoreTypes
+internal import Locks
 package import QueryExecution
 internal import Storage
 internal import StreamQuery
-internal import Synchronization
 internal import ViewSnapshots
 
 /// The verification of materialized views, whose rows are in the checkpoint itself, so that their jobs can keep running.

@@ -1,9 +1,9 @@
 package import Columns
 internal import CoreTypes
+internal import Locks
 internal import Platform
 package import QueryExecution
 internal import Storage
-internal import Synchronization
 
 /// The result of comparing one sink with a recomputation of its query.
 package struct SinkVerdict: Sendable {

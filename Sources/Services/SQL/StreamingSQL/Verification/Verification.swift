@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import Expressions
+internal import Locks
 internal import ObjectStorage
 internal import Platform
 internal import QueryExecution
@@ -11,7 +12,6 @@ internal import SQLBinder
 internal import Storage
 internal import StreamFormats
 internal import StreamQuery
-internal import Synchronization
 internal import TableFormats
 internal import TableKit
 internal import WorkerService

@@ -1,6 +1,6 @@
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The steps that wait for other systems, which run on threads of their own and back off after failures.
 final class BackgroundSteps: Sendable {

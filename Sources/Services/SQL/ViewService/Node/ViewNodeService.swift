@@ -6,8 +6,8 @@ package import DataService
 internal import Environment
 package import JobManagement
 package import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A node's part in materialized views: it notifies its readers of changes, and reconciles while it leads the jobs.
 ///

@@ -2,9 +2,9 @@ internal import CatalogCore
 internal import Columns
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryExecution
-internal import Synchronization
 
 /// The feed of one materialized view in a worker, which lasts as long as that process.
 final class FollowedFeed: ViewFeed {

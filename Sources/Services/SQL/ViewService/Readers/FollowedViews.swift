@@ -3,9 +3,9 @@ internal import Columns
 internal import Environment
 internal import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryExecution
-internal import Synchronization
 internal import ViewSnapshots
 
 /// The reference to a view's newest snapshot that cached plans use, which takes no lock that other views share.

@@ -1,7 +1,7 @@
 internal import Columns
+internal import Locks
 internal import QueryExecution
 internal import QueryPlan
-internal import Synchronization
 internal import ViewSnapshots
 
 /// An object that keeps snapshots, until it ends or their space is needed.

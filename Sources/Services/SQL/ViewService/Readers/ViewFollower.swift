@@ -4,11 +4,11 @@ internal import CoreTypes
 internal import Environment
 internal import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryExecution
 internal import QueryPlan
 internal import Storage
-internal import Synchronization
 internal import ViewSnapshots
 
 /// The threads that follow the committed checkpoints of views and load them.

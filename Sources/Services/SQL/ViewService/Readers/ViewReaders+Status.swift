@@ -1,10 +1,10 @@
-internal import Synchronization
 package import CatalogCore
 package import Columns
 internal import CoreTypes
 internal import Environment
 internal import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import QueryPlan
 

@@ -5,10 +5,10 @@ internal import CoreTypes
 internal import Environment
 internal import JobManagement
 package import JobsCore
+internal import Locks
 internal import Platform
 package import QueryExecution
 internal import Storage
-internal import Synchronization
 
 /// The waits of `CREATE` and `REFRESH`.
 extension ViewReaders {

@@ -5,9 +5,9 @@ internal import ConnectorKit
 internal import Environment
 package import JobManagement
 internal import JobsCore
+internal import Locks
 internal import Platform
 package import QueryExecution
-internal import Synchronization
 
 /// The materialized views as the sessions of one process see them.
 ///

@@ -1,10 +1,10 @@
 internal import CatalogCore
 internal import Columns
 internal import Environment
+internal import Locks
 internal import Platform
 internal import QueryExecution
 internal import StreamQuery
-internal import Synchronization
 internal import ViewSnapshots
 
 /// A cursor over the differences between the last snapshot that a client was sent and the newest one.

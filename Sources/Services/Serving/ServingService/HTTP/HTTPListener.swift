@@ -1,10 +1,10 @@
 internal import Engine
 internal import Glibc
+internal import Locks
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 internal import SecureChannels
-internal import Synchronization
 
 /// The listening sockets for one port, and their connections.
 ///

@@ -1,9 +1,9 @@
 internal import Engine
 internal import FoundationEssentials
+internal import Locks
 internal import NIOCore
 internal import NIOHTTP1
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 
 /// The serialiser for HTTP responses.

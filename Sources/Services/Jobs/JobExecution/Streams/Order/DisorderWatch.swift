@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WorkerService
 
 /// The greatest distance in event time by which a record of a sink has followed a newer one, in milliseconds.

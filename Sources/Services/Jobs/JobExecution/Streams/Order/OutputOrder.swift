@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// The ordering of one sink's output by event time, which its writers and its delivery share.
 ///

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 internal import TableKit
 internal import WorkerService
 

@@ -1,7 +1,7 @@
 internal import Engine
 internal import JobPlan
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 internal import WorkerService
 
 /// The order of exactly-once output across checkpoints.

@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import JobsCore
+private import Locks
 internal import Platform
 internal import Storage
-private import Synchronization
 internal import WorkerService
 
 /// The manager's side of an exactly-once sink whose checkpoints are delivered by several writers.

@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import Environment
 internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WorkerService
 
 /// The component that delivers checkpointed records to an exactly-once sink.

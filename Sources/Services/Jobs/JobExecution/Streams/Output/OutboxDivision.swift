@@ -1,8 +1,8 @@
 internal import ConnectorKit
 internal import Environment
+private import Locks
 internal import Platform
 internal import Storage
-private import Synchronization
 internal import WorkerService
 
 /// The rule by which one process divides the pending output of a sink among the workers that will deliver it.

@@ -1,7 +1,7 @@
-internal import JobsCore
 internal import Environment
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A disk wrapper that retries writes while the disk is full.
 ///

@@ -1,6 +1,6 @@
 internal import JobsCore
+private import Locks
 internal import Platform
-private import Synchronization
 internal import WorkerService
 
 /// The sinks that a stream's workers write themselves, and the manager's observers of their records.

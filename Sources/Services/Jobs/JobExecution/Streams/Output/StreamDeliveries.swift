@@ -1,10 +1,10 @@
 internal import ConnectorKit
-internal import JobsCore
 internal import Engine
 internal import Environment
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 

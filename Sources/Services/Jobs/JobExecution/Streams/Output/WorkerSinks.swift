@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import JobsCore
+private import Locks
 internal import Platform
-private import Synchronization
 package import WorkerService
 
 /// The sinks that a worker of a stream writes itself, following the plans of the stream's manager.

@@ -1,6 +1,6 @@
-package import JobsCore
 internal import CoreTypes
-internal import Synchronization
+package import JobsCore
+internal import Locks
 internal import WireFormat
 
 /// A plan that specifies which workers exchange records.

@@ -1,6 +1,6 @@
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 
 /// The sending side of a channel to a subtask in another process.

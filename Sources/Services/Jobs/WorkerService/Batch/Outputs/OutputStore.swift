@@ -1,9 +1,9 @@
-internal import JobsCore
 internal import Engine
 package import Environment
+internal import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 internal import WireFormat
 
 /// A directory that holds the shuffle outputs stored by a job's subtasks.

@@ -1,6 +1,6 @@
-package import SecureChannels
+internal import Locks
 internal import Platform
-internal import Synchronization
+package import SecureChannels
 internal import WireFormat
 
 /// A worker's connection to the manager of its program.

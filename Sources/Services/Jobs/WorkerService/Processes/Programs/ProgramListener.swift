@@ -1,6 +1,6 @@
 package import Environment
+internal import Locks
 package import SecureChannels
-internal import Synchronization
 internal import WireFormat
 
 /// The manager's end of the connection to the single worker that runs a program with streams.

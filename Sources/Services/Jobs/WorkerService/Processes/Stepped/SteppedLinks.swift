@@ -1,5 +1,5 @@
 internal import JobsCore
-internal import Synchronization
+internal import Locks
 
 /// A simulated worker's endpoint for the links of a region.
 struct SteppedLinks: RegionLinks {

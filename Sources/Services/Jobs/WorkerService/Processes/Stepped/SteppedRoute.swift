@@ -1,6 +1,6 @@
 internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 internal import WireFormat
 
 /// An in-memory route from one simulated worker to a subtask of another.

@@ -1,6 +1,6 @@
 internal import Counters
 internal import Engine
-internal import Synchronization
+internal import Locks
 internal import WireFormat
 
 /// A metrics report from one process's subtasks, which the stream's manager merges into its counters.

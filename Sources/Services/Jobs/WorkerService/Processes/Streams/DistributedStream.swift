@@ -1,12 +1,12 @@
 internal import ConnectorKit
-internal import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
+internal import JobsCore
+internal import Locks
 internal import NIOCore
 internal import Platform
 internal import SecureChannels
-internal import Synchronization
 
 /// The execution of a stream whose subtasks are distributed over this process and others.
 ///

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A worker's pending requests to its stream's manager.
 ///

@@ -1,8 +1,8 @@
 package import ConnectorKit
 internal import Environment
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// A server that handles one worker's requests within a stream's manager.
 ///

@@ -1,5 +1,5 @@
 internal import ConnectorKit
-internal import Synchronization
+internal import Locks
 
 /// A proxy for a stream's sink in a worker process.
 ///

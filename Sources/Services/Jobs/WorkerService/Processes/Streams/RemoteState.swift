@@ -1,6 +1,6 @@
 internal import Engine
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The state snapshot of a subtask in another process.
 ///

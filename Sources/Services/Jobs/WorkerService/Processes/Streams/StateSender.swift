@@ -1,7 +1,7 @@
 internal import Engine
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// A sender that retains the subtasks' state snapshots for a checkpoint and transmits them on request.
 ///

@@ -1,11 +1,11 @@
 internal import ConnectorKit
-package import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
+package import JobsCore
+internal import Locks
 internal import Platform
 internal import Storage
-internal import Synchronization
 
 /// A compiled stream with the resources that a worker process needs to run it.
 package struct PreparedStream: Sendable {

@@ -1,7 +1,7 @@
-internal import JobsCore
 internal import Engine
+internal import JobsCore
+internal import Locks
 internal import Platform
-internal import Synchronization
 
 /// The route from one producer to a stream subtask in another process.
 ///

@@ -1,6 +1,6 @@
-internal import JobsCore
 internal import CoreTypes
-internal import Synchronization
+internal import JobsCore
+internal import Locks
 
 /// One process's endpoint for a stream's inter-process connections, with one connection per pair and direction.
 ///

@@ -1,9 +1,9 @@
 package import CoreTypes
 package import Environment
 package import JobsCore
+private import Locks
 internal import Platform
 package import Storage
-private import Synchronization
 
 /// A worker's access to the state of streams on the nodes of its cluster.
 package struct NodeDisks: Sendable {

@@ -1,6 +1,6 @@
 package import Engine
+private import Locks
 package import Storage
-private import Synchronization
 
 /// The snapshot of one subtask's state, or of the records in its input channels.
 package typealias OwnedState = (owner: StateOwner, snapshot: StageSnapshot)

@@ -1,6 +1,6 @@
 internal import Columns
 internal import Expressions
-internal import Synchronization
+internal import Locks
 internal import TableFormats
 
 /// The format in which query results are printed.

@@ -1,9 +1,9 @@
 package import Columns
 internal import CoreTypes
 internal import Expressions
+internal import Locks
 internal import QueryPlan
 internal import SQLBinder
-internal import Synchronization
 internal import TableFormats
 
 /// A printer that shows the result of a streaming query continuously while the query runs.

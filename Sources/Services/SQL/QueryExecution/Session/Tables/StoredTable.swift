@@ -1,8 +1,8 @@
 internal import Columns
 internal import Expressions
+internal import Locks
 internal import QueryPlan
 internal import SQLBinder
-internal import Synchronization
 
 /// The append-only row storage of an in-memory table.
 final class StoredTable {

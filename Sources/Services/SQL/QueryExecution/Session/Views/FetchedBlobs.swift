@@ -1,7 +1,7 @@
 package import Columns
 internal import Environment
+internal import Locks
 internal import Storage
-internal import Synchronization
 package import ViewSnapshots
 
 /// The compressed blobs of a checkpoint that is being loaded.

@@ -1,7 +1,7 @@
 internal import Columns
 internal import Environment
+internal import Locks
 internal import Platform
-internal import Synchronization
 package import ViewSnapshots
 
 extension RunSpace {

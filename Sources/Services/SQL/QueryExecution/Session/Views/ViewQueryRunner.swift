@@ -3,10 +3,10 @@ package import Columns
 internal import Expressions
 internal import JobExecution
 internal import JobsCore
+internal import Locks
 package import QueryPlan
 internal import SQLBinder
 internal import Storage
-internal import Synchronization
 package import ViewSnapshots
 
 extension ViewFormat {

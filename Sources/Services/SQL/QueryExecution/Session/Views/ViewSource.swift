@@ -2,8 +2,8 @@ package import CatalogCore
 package import ConnectorKit
 internal import CoreTypes
 internal import Environment
+private import Locks
 internal import Platform
-private import Synchronization
 
 /// The source of a materialized view, which has one constant record for each checkpoint that it has loaded.
 ///

@@ -1,9 +1,9 @@
 internal import CatalogCore
 internal import Columns
 internal import JobsCore
+internal import Locks
 internal import QueryPlan
 internal import SQLSyntax
-internal import Synchronization
 internal import TableKit
 
 /// The record of what definitions would do, while a session applies them only to a copy of the catalog.

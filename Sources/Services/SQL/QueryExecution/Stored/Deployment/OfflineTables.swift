@@ -2,11 +2,11 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 package import FluentSyntax
+internal import Locks
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
-internal import Synchronization
 internal import TableFormats
 internal import TableKit
 

@@ -1,9 +1,9 @@
 package import ConnectorKit
 internal import Engine
 internal import JobsCore
+private import Locks
 internal import Platform
 package import Storage
-private import Synchronization
 
 /// The requests of a stream's manager to the workers that write their own state and output.
 ///

@@ -2,9 +2,9 @@ package import ConnectorKit
 internal import Engine
 internal import Environment
 internal import JobsCore
+private import Locks
 internal import Platform
 internal import Storage
-private import Synchronization
 
 /// A worker's own instances of its stream's sinks.
 package protocol WorkerOutput: Sendable {
