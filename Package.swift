@@ -172,9 +172,10 @@ let base: [Target] = [
     target("Base/PathCalls", ["SimulationSwitch"]),
     target("Base/Pieces"),
     target("Base/MemoryShare", ["SimulationSwitch"]),
-    target("Base/RowState", ["CKernels", "MemoryShare", "Pieces"]),
-    target("Base/Platform", ["CoreTypes", "Environment", "Locks", "PathCalls", "CPlatform"]),
-    target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", "Locks", tracing]),
+    target("Base/RowState", ["CKernels", "MemoryShare", "Pieces", "Locks"]),
+    target("Base/Platform", ["CoreTypes", "Environment", "Locks", "PathCalls", "CPlatform", "SimulationSwitch"]),
+    target("Base/EventLoops", ["Platform"] + nio),
+    target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", "Locks", tracing, "SimulationSwitch"]),
 ]
 
 let language: [Target] = [
@@ -184,7 +185,7 @@ let language: [Target] = [
 
 let io: [Target] = [
     target("IO/ConnectorKit", ["CoreTypes", "Units"]),
-    target("IO/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform"]),
+    target("IO/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform", "Locks"]),
 ]
 
 let engine: [Target] = [
@@ -192,7 +193,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars", "Counters", "MemoryShare", "Pieces",
+            "Calendars", "Counters", "MemoryShare", "Pieces", "SimulationSwitch",
         ]
     )
 ]
@@ -225,7 +226,7 @@ let formats: [Target] = [
         "Formats/StreamFormats",
         [
             "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
-            "TableKit", "Environment", "Expressions", "Platform",
+            "TableKit", "Environment", "Expressions", "Platform", "Locks",
         ]
     ),
     target(
@@ -238,7 +239,7 @@ let formats: [Target] = [
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
             "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
-            "ObjectStorage",
+            "ObjectStorage", "Locks",
         ]
     ),
 ]
@@ -254,12 +255,15 @@ let cluster: [Target] = [
     target("Cluster/ClusterCore", ["CoreTypes", "WireFormat"]),
     target("Cluster/ClusterMessages", exclude: ["cluster.proto"]),
     target("Cluster/Credentials", ["CoreTypes", "Environment", "Platform", "CCrypto"], isCold: true),
-    target("Cluster/SecureChannels", ["CoreTypes", "Environment", "Platform", "Credentials", "CTLS", nioCore]),
+    target(
+        "Cluster/SecureChannels",
+        ["CoreTypes", "Environment", "Platform", "Credentials", "CTLS", nioCore, "Locks"]
+    ),
     target(
         "Cluster/ClusterService",
         [
             "CoreTypes", "WireFormat", "RaftCore", "GossipCore", "ClusterCore", "Environment", "Platform",
-            "RaftStorage", "ClusterMessages", "Credentials", "SecureChannels", "Compression",
+            "RaftStorage", "ClusterMessages", "Credentials", "SecureChannels", "Compression", "EventLoops", "Locks",
         ] + nio
     ),
 ]
@@ -268,18 +272,21 @@ let services: [Target] = [
     target("Services/Outbound/HTTPCore", ["Calendars"]),
     target(
         "Services/Outbound/HTTPCalls",
-        ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1] + nio,
+        ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1, "Locks"] + nio,
         isCold: true
     ),
     target(
         "Services/Outbound/SchemaRegistry",
-        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "Platform", "RecordCodecs", "TableKit", "WireFormat"]
+        [
+            "Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "Platform", "RecordCodecs", "TableKit", "WireFormat",
+            "Locks",
+        ]
     ),
     target(
         "Services/Outbound/RemoteStorage",
         [
             "CDigests", "CSHA256", "Calendars", "ConnectorKit", "CoreTypes", "Environment", "HTTPCalls", "HTTPCore",
-            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat",
+            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat", "Locks",
         ]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
@@ -288,7 +295,7 @@ let services: [Target] = [
         "Services/Data/DataService",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "ClusterCore", "ClusterService", "DataCore", "Environment",
-            "Platform",
+            "Platform", "Locks",
         ]
     ),
     target("Services/Eventual/EventualCore", ["CoreTypes", "FluentSyntax", "Engine"]),
@@ -296,7 +303,7 @@ let services: [Target] = [
         "Services/Eventual/EventualService",
         [
             "CoreTypes", "FluentSyntax", "Engine", "ClusterCore", "ClusterService", "Compression", "Environment",
-            "Platform", "EventualCore",
+            "Platform", "EventualCore", "Locks",
         ]
     ),
     target(
@@ -311,7 +318,7 @@ let services: [Target] = [
         "Services/Actors/ActorService",
         [
             "CoreTypes", "FluentSyntax", "Engine", "ClusterService", "DataCore", "DataService", "ActorsCore",
-            "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore",
+            "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore", "Locks",
         ]
     ),
     target("Services/Serving/ServingCore", ["CoreTypes", "WireFormat", "FluentSyntax", "Engine"]),
@@ -320,10 +327,13 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "Engine", "ClusterCore", "ClusterService", "SecureChannels",
             "DataCore", "DataService", "ActorsCore", "ActorService", "ServingCore", "Environment", "Platform",
-            "PathCalls", "Telemetry", http1, deque,
+            "PathCalls", "Telemetry", http1, deque, "Locks",
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]),
+    target(
+        "Services/Jobs/JobsCore",
+        ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]
+    ),
     target(
         "Services/Jobs/Storage",
         [
@@ -334,7 +344,7 @@ let services: [Target] = [
     target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),
     target(
         "Services/Backups/BackupStorage",
-        ["BackupCore", "Compression", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage"],
+        ["BackupCore", "Compression", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage", "Locks"],
         isCold: true
     ),
     target(
@@ -342,7 +352,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
             "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
-            "MemoryShare",
+            "MemoryShare", "EventLoops", "Locks",
         ] + nio
     ),
     target(
@@ -351,10 +361,14 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
-            "ObjectStorage", "WireFormat",
+            "ObjectStorage", "WireFormat", "Locks", "SimulationSwitch",
         ]
     ),
-    target("Services/SQL/CatalogCore", ["Columns", "RecordCodecs", "TableFormats", "WireFormat"], isCold: true),
+    target(
+        "Services/SQL/CatalogCore",
+        ["Columns", "RecordCodecs", "TableFormats", "WireFormat", "Locks"],
+        isCold: true
+    ),
     target(
         "Services/SQL/QueryExecution",
         [
@@ -363,7 +377,7 @@ let services: [Target] = [
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
             "StreamQuery", "TableKit", "Units",
-            "ObjectStorage",
+            "ObjectStorage", "Locks",
         ]
     ),
     target(
@@ -373,7 +387,7 @@ let services: [Target] = [
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
             "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
-            "CatalogCore", "WireFormat",
+            "CatalogCore", "WireFormat", "Locks",
         ],
         isCold: true
     ),
@@ -382,7 +396,7 @@ let services: [Target] = [
         "Services/SQL/SQLServer",
         [
             "Columns", "Credentials", "Environment", "Expressions", "JobExecution", "JobsCore", "Platform",
-            "PostgresProtocol", "QueryExecution", "SQLBinder", "SecureChannels",
+            "PostgresProtocol", "QueryExecution", "SQLBinder", "SecureChannels", "Locks",
         ]
     ),
     target(
@@ -390,7 +404,7 @@ let services: [Target] = [
         [
             "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
             "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
-            "StreamQuery", "ViewSnapshots", "WireFormat",
+            "StreamQuery", "ViewSnapshots", "WireFormat", "Locks",
         ]
     ),
     target(
@@ -399,7 +413,7 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare", "Locks",
         ]
     ),
 ]
@@ -414,7 +428,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars", "TableKit", "CatalogCore", "Columns",
-            "JobManagement", "ViewService", "MemoryShare",
+            "JobManagement", "ViewService", "MemoryShare", "Locks",
         ]
     ),
     target(
@@ -422,7 +436,7 @@ let runtime: [Target] = [
         [
             "CatalogCore", "ClusterCore", "ClusterService", "Columns", "CoreTypes", "Credentials", "DataService",
             "Environment", "JobExecution", "JobManagement", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
-            "SQLServer", "SecureChannels", "StreamingSQL", "ViewService", "WireFormat",
+            "SQLServer", "SecureChannels", "StreamingSQL", "ViewService", "WireFormat", "Locks",
         ],
         isCold: true
     ),
@@ -433,7 +447,7 @@ let runtime: [Target] = [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
-            "QueryExecution", "StreamingSQL",
+            "QueryExecution", "StreamingSQL", "Locks",
         ],
         isCold: true
     ),
@@ -445,7 +459,7 @@ let programs: [Target] = [
         [
             "CoreTypes", "Environment", "PathCalls", "Platform", "FluentSyntax", "ConnectorKit", "JobsCore",
             "JobExecution", "Columns", "SQLSyntax", "QueryExecution", "CLineEditor",
-            "APIClient", "ClusterService", "WireFormat",
+            "APIClient", "ClusterService", "WireFormat", "Locks",
         ],
         isCold: true
     ),
@@ -464,7 +478,7 @@ let programs: [Target] = [
             "BackupCore",
             "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
             "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
-            "Engine", "EventualService", http1,
+            "Engine", "EventualService", http1, "EventLoops", "Locks",
         ] + nio,
         isCold: true
     ),
@@ -477,7 +491,7 @@ let programs: [Target] = [
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
             "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
             hummingbirdCore, "SQLProcess",
-            httpTypes, logging, http1, "CatalogCore", "QueryExecution",
+            httpTypes, logging, http1, "CatalogCore", "QueryExecution", "EventLoops", "Locks",
         ] + nio
     ),
     target(
@@ -486,7 +500,7 @@ let programs: [Target] = [
             "SchemaRegistry", "ObjectStorage", "RemoteStorage",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "PostgresConnector", "IcebergConnector",
-            "HTTPConnector", "HTTPCalls", "HTTPCore", "Platform", "StreamFormats", "TableFormats", "TableKit",
+            "HTTPConnector", "HTTPCalls", "HTTPCore", "Platform", "StreamFormats", "TableFormats", "TableKit", "Locks",
         ],
         isCold: true
     ),
@@ -501,7 +515,7 @@ let programs: [Target] = [
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
             "StreamingSQL", "Columns", "Counters", "SQLProcess", arguments,
-            yaml,
+            yaml, "Locks",
         ],
         isCold: true
     ),

@@ -1,3 +1,4 @@
+internal import SimulationSwitch
 internal import Synchronization
 
 /// The part of their planned memory that the jobs of this process may use now.
@@ -9,7 +10,7 @@ package enum MemoryShare {
     package static let whole = 1 << 16
 
     /// The address of the words that the process shares with its node, or 0 if it has none.
-    private static let address = Atomic<UInt>(0)
+    private static let address = ProcessWord()
 
     /// The words that a worker shares with its node.
     package enum Word: Int, CaseIterable, Sendable {
@@ -20,17 +21,17 @@ package enum MemoryShare {
     }
 
     /// Follows the words at an address that stays mapped until the process ends.
-    package static func follow(wordsAt address: UInt) { self.address.store(address, ordering: .relaxed) }
+    package static func follow(wordsAt address: UInt) { self.address.store(address) }
 
     private static func word(_ word: Word) -> UnsafeMutablePointer<Atomic<Int>>? {
-        unsafe UnsafeMutablePointer<Atomic<Int>>(bitPattern: self.address.load(ordering: .relaxed))?
+        unsafe UnsafeMutablePointer<Atomic<Int>>(bitPattern: self.address.load())?
             .advanced(by: word.rawValue)
     }
 
     /// Exempts the process, because one of its jobs has an explicit limit.
     package static func fix() {
         unsafe self.word(.isFixed)?.pointee.store(1, ordering: .relaxed)
-        self.address.store(0, ordering: .relaxed)
+        self.address.store(0)
     }
 
     /// The current part, from 1 to ``whole``.

@@ -1,4 +1,5 @@
 package import Glibc
+internal import SimulationSwitch
 
 /// Wrappers for the system calls that take paths.
 ///
@@ -60,6 +61,7 @@ package enum PathCalls {
 
     /// Returns the canonical path, without symbolic links, `.` or `..`.
     package static func real(_ path: String) -> String? {
+        if SimulationSwitch.isOn { return path }
         guard let resolved = unsafe self.pass(path, failure: nil, to: { unsafe realpath($0, nil) }) else { return nil }
         defer { unsafe free(resolved) }
         return unsafe String(cString: resolved)
@@ -71,6 +73,11 @@ package enum PathCalls {
         failure: Result,
         to call: (UnsafePointer<CChar>) -> Result
     ) -> Result {
+        // A simulated process must not touch the real file system.
+        guard !SimulationSwitch.isOn else {
+            errno = ENOSYS
+            return failure
+        }
         guard !path.utf8.contains(0) else {
             errno = EINVAL
             return failure

@@ -1,4 +1,4 @@
-private import Glibc
+internal import SimulationSwitch
 
 /// The amount of memory that this process could still allocate.
 package enum AvailableMemory {
@@ -24,8 +24,11 @@ package enum AvailableMemory {
     private static let fallbackBytes: Int64 = 2 << 30
 
     /// The budget of the node to which this process belongs, or else the memory that was available at first use.
-    package static let budgetBytes =
+    package static var budgetBytes: Int64 { self.budget.value }
+
+    private static let budget = ProcessLocal {
         ProcessEnvironment.value(Self.budgetVariable).flatMap { Int64($0) } ?? Self.bytes() ?? Self.fallbackBytes
+    }
 
     /// The default memory limit of a job on one machine.
     package static var jobBytes: Int64 { max(self.budgetBytes / 2, 64 << 20) }
@@ -37,7 +40,7 @@ package enum AvailableMemory {
         let total = TextFile.read("/proc/meminfo").flatMap { TextFile.kibibytes("MemTotal", in: $0) } ?? .max
         let limit = self.controlGroupLimit(membership: TextFile.read("/proc/self/cgroup") ?? "", read: TextFile.read)
         let budget = byteCount ?? limit.flatMap { $0 < total ? $0 : nil } ?? self.bytes() ?? self.fallbackBytes
-        _ = unsafe setenv(self.budgetVariable, String(budget), 1)
+        ProcessEnvironment.set(self.budgetVariable, to: String(budget))
     }
 
     /// Returns the lowest limit among a process's control groups and their ancestors.

@@ -2,6 +2,7 @@ internal import CPlatform
 package import Environment
 private import Glibc
 private import Locks
+internal import SimulationSwitch
 
 /// A child process that runs an executable file.
 ///
@@ -15,11 +16,16 @@ package final class ChildProcess: Sendable {
 
     /// The descriptor from which the child's standard error is read, or -1 if standard error is inherited.
     private let errors: Int32
+    private let simulated: (any SimulatedChild)?
 
-    private static let running = Mutex<Set<Int32>>([])
+    private final class Children: Sendable {
+        let running = Mutex<Set<Int32>>([])
+    }
+
+    private static let children = ProcessLocal { Children() }
 
     /// The IDs of all child processes that have not been waited for.
-    package static var identifiers: Set<Int32> { self.running.withLock { $0 } }
+    package static var identifiers: Set<Int32> { self.children.value.running.withLock { $0 } }
 
     /// The path of this process's own executable.
     package static let ownProgram = "/proc/self/exe"
@@ -35,6 +41,13 @@ package final class ChildProcess: Sendable {
         variable: String,
         readsErrors: Bool = false
     ) throws(EnvironmentError) {
+        self.simulated = OperatingSystem.simulated?.startProcess(arguments: arguments, variable: variable)
+        if let child = self.simulated {
+            self.identifier = child.identifier
+            self.errors = -1
+            Self.children.value.running.withLock { _ = $0.insert(child.identifier) }
+            return
+        }
         var identifier: Int32 = 0
         var ends: [Int32] = [-1, STDERR_FILENO]
         if readsErrors {
@@ -54,7 +67,7 @@ package final class ChildProcess: Sendable {
         }
         self.identifier = identifier
         self.errors = ends[0]
-        Self.running.withLock { [identifier] in _ = $0.insert(identifier) }
+        Self.children.value.running.withLock { [identifier] in _ = $0.insert(identifier) }
     }
 
     deinit { if self.errors >= 0 { close(self.errors) } }
@@ -66,6 +79,7 @@ package final class ChildProcess: Sendable {
     ///
     /// Returns nil if the child has exited or its standard error is not captured.
     package func readErrors() -> [UInt8]? {
+        if let simulated { return simulated.readErrors() }
         guard self.errors >= 0 else { return nil }
         var count = 0
         let bytes = unsafe [UInt8](unsafeUninitializedCapacity: Self.readLimit) { buffer, initializedCount in
@@ -91,6 +105,7 @@ package final class ChildProcess: Sendable {
 
     /// Kills the process with SIGKILL, unless it has already ended.
     package func end() {
+        if let simulated { return simulated.end() }
         self.hasEnded.withLock { hasEnded in
             guard !hasEnded else { return }
             // If the process is already exiting, this call is not the cause of its termination.
@@ -118,12 +133,16 @@ package final class ChildProcess: Sendable {
     ///
     /// Call this only once.
     package func wait() -> ProcessEnd {
+        if let simulated {
+            defer { Self.children.value.running.withLock { _ = $0.remove(self.identifier) } }
+            return simulated.wait()
+        }
         // Wait without reaping first, because ``end()`` may be about to use the process ID.
         var information = unsafe siginfo_t()
         while unsafe waitid(P_PID, id_t(self.identifier), &information, WEXITED | WNOWAIT) != 0 && errno == EINTR {}
         return self.hasEnded.withLock { hasEnded in
             hasEnded = true
-            Self.running.withLock { _ = $0.remove(self.identifier) }
+            Self.children.value.running.withLock { _ = $0.remove(self.identifier) }
             var status: Int32 = 0
             var found: Int32
             repeat {
@@ -151,10 +170,11 @@ package enum ProcessOutput {
     /// Whether output passes through ``errors`` and ``results``, because this process must not wait for its readers.
     package static var isQueued: Bool { self.queues.load(ordering: .relaxed) }
 
-    package static func startQueueing() { self.queues.store(true, ordering: .relaxed) }
+    package static func startQueueing() { self.queues.store(OperatingSystem.simulated == nil, ordering: .relaxed) }
 
     /// Writes the bytes to standard error, and stops early if a write fails.
     package static func writeErrors(_ bytes: [UInt8]) {
+        if let system = OperatingSystem.simulated { return system.writeErrors(bytes) }
         if self.isQueued { self.errors.add(bytes) } else { self.writeDirectly(bytes, to: STDERR_FILENO) }
     }
 
@@ -187,23 +207,28 @@ extension ProcessOutput {
 
 /// Functions that set this process's priority, redirect its output and terminate it.
 package enum ProcessRank {
+    private static var isReal: Bool { OperatingSystem.simulated == nil }
+
     /// Makes this process the preferred victim of the out-of-memory killer.
     ///
     /// Does nothing if that is not permitted.
-    package static func preferForOutOfMemoryKill() { _ = weir_offer_to_out_of_memory() }
+    package static func preferForOutOfMemoryKill() { if self.isReal { _ = weir_offer_to_out_of_memory() } }
 
     /// Sets this process's nice value to that of its parent process.
     ///
     /// A process inherits the value of the thread that started it, which may differ. This does nothing if the change is
     /// not permitted. Call it before starting any threads.
-    package static func takePriorityOfParent() { _ = weir_take_priority_of_parent() }
+    package static func takePriorityOfParent() { if self.isReal { _ = weir_take_priority_of_parent() } }
 
     /// Sets the nice value of the calling thread, which later threads inherit.
-    package static func lowerPriority(to nice: Int32) { _ = weir_yield_to_other_threads(nice) }
+    package static func lowerPriority(to nice: Int32) { if self.isReal { _ = weir_yield_to_other_threads(nice) } }
 
     /// Redirects standard output to standard error.
-    package static func sendOutputToErrors() { _ = dup2(STDERR_FILENO, STDOUT_FILENO) }
+    package static func sendOutputToErrors() { if self.isReal { _ = dup2(STDERR_FILENO, STDOUT_FILENO) } }
 
     /// Exits the process immediately, without waiting for other threads.
-    package static func endNow(code: Int32) -> Never { _exit(code) }
+    package static func endNow(code: Int32) -> Never {
+        if let system = OperatingSystem.simulated { system.exit(code: code) }
+        _exit(code)
+    }
 }

@@ -7,6 +7,7 @@ internal import PathCalls
 /// Source: flock(2), on a file in the directory.
 package final class DirectoryLock: Sendable {
     private let descriptor: Int32
+    private let simulated: (any Sendable)?
 
     /// A lock that protects the directory from temporary-file cleaners, in case it is in a temporary location.
     private let cleaningLock: LockedDirectory
@@ -18,6 +19,18 @@ package final class DirectoryLock: Sendable {
         try LocalDisk().createDirectory(directory)
         let path = "\(directory)/lock"
         self.cleaningLock = LockedDirectory(directory)
+        if let system = OperatingSystem.simulated {
+            var lock = system.lock(path)
+            for _ in 1..<Self.attempts where lock == nil {
+                Wakeup().wait(milliseconds: Int64(Self.pauseMicroseconds / 1_000))
+                lock = system.lock(path)
+            }
+            guard let lock else { return nil }
+            self.simulated = lock
+            self.descriptor = -1
+            return
+        }
+        self.simulated = nil
         self.descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard self.descriptor >= 0 else { throw .last("open '\(path)'") }
         FileOwner.give(self.descriptor, toOwnerOfDirectoryOf: path)

@@ -5,7 +5,7 @@ internal import Synchronization
 /// is lost or duplicated.
 ///
 /// `WEIR_FAILPOINT=manifest-written` kills the process when it first reaches that point, and `manifest-written:3` when
-/// it reaches the point for the third time. If the variable is not set, a failpoint costs only one read of a constant.
+/// it reaches the point for the third time. If the variable is not set, a failpoint costs only two reads.
 package enum Failpoint: String, CaseIterable, Sendable {
     /// A checkpoint has been triggered, and barriers are being injected at the source readers.
     case checkpointTriggered = "checkpoint-triggered"
@@ -91,6 +91,7 @@ package enum Failpoint: String, CaseIterable, Sendable {
     /// Counts a hit of this failpoint, and kills the process if the count reaches the number specified in
     /// `WEIR_FAILPOINT`.
     package func reach() {
+        OperatingSystem.simulated?.reach(self)
         guard let armed = Self.armed, armed.point == self else { return }
         guard Self.reached.add(1, ordering: .relaxed).newValue == armed.count else { return }
         kill(getpid(), SIGKILL)

@@ -19,5 +19,5 @@ package enum HeapMemory {
     ///
     /// The allocator would otherwise retain it until the process exits. This takes milliseconds, during which other
     /// threads that allocate may block.
-    package static func returnFree() { weir_return_free_memory() }
+    package static func returnFree() { if OperatingSystem.simulated == nil { weir_return_free_memory() } }
 }

@@ -7,9 +7,12 @@ internal import PathCalls
 package struct LocalDisk: Disk {
     private let entropy = SystemEntropy()
 
+    private var simulated: (any Disk)? { OperatingSystem.simulated?.disk }
+
     package init() {}
 
     package func createDirectory(_ path: String) throws(EnvironmentError) {
+        if let simulated { return try simulated.createDirectory(path) }
         if PathCalls.makeDirectory(path, 0o777) == 0 { return try self.synchronizeName(of: path) }
         let failure = errno
         if failure == ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex {
@@ -38,7 +41,10 @@ package struct LocalDisk: Disk {
         }
     }
 
-    package func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile { try self.newFile(path) }
+    package func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
+        if let simulated { return try simulated.createFile(path) }
+        return try self.newFile(path)
+    }
 
     private func newFile(_ path: String) throws(EnvironmentError) -> LocalFile {
         let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o666)
@@ -47,7 +53,8 @@ package struct LocalDisk: Disk {
     }
 
     package func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile {
-        try self.unnamedFile(in: directory)
+        if let simulated { return try simulated.createUnnamedFile(in: directory) }
+        return try self.unnamedFile(in: directory)
     }
 
     func unnamedFile(in directory: String) throws(EnvironmentError) -> LocalFile {
@@ -65,20 +72,24 @@ package struct LocalDisk: Disk {
     }
 
     package func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
+        if let simulated { return try simulated.openFile(path) }
         let descriptor = PathCalls.open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }
         return LocalFile(path: path, descriptor: descriptor)
     }
 
     package func rename(_ path: String, to newPath: String) throws(EnvironmentError) {
+        if let simulated { return try simulated.rename(path, to: newPath) }
         guard PathCalls.rename(path, to: newPath) == 0 else { throw .last("rename '\(path)' to '\(newPath)'") }
     }
 
     package func remove(_ path: String) throws(EnvironmentError) {
+        if let simulated { return try simulated.remove(path) }
         guard PathCalls.remove(path) == 0 else { throw .last("remove '\(path)'") }
     }
 
     package func list(_ directory: String) throws(EnvironmentError) -> [String] {
+        if let simulated { return try simulated.list(directory) }
         guard let stream = unsafe PathCalls.openDirectory(directory) else { throw .last("list '\(directory)'") }
         defer { unsafe closedir(stream) }
         var names: [String] = []
@@ -94,6 +105,12 @@ package struct LocalDisk: Disk {
         return names.sorted()
     }
 
+    /// Returns whether a file or directory exists, following symbolic links.
+    package func exists(_ path: String) -> Bool {
+        guard let simulated else { return PathCalls.access(path, F_OK) == 0 }
+        return (try? simulated.list(path)) != nil || (try? simulated.openFile(path)) != nil
+    }
+
     /// Removes a directory and its contents, ignoring errors.
     ///
     /// Symbolic links are removed but not followed.
@@ -101,7 +118,9 @@ package struct LocalDisk: Disk {
         if (try? self.remove(path)) != nil { return }
         var status = stat()
         // Listing a symbolic link that could not be removed would list its target.
-        guard PathCalls.status(path, &status, followsLinks: false) == 0, status.st_mode & S_IFMT == S_IFDIR,
+        guard
+            self.simulated != nil
+                || PathCalls.status(path, &status, followsLinks: false) == 0 && status.st_mode & S_IFMT == S_IFDIR,
             let names = try? self.list(path)
         else { return }
         for name in names { self.removeTree("\(path)/\(name)") }
@@ -109,6 +128,7 @@ package struct LocalDisk: Disk {
     }
 
     package func synchronizeDirectory(_ path: String) throws(EnvironmentError) {
+        if let simulated { return try simulated.synchronizeDirectory(path) }
         let descriptor = PathCalls.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }
         defer { close(descriptor) }

@@ -29,6 +29,10 @@ package struct LocalScratchSpace: ScratchSpace {
         try LocalDisk().createDirectory(directory)
         for _ in 0..<Self.attemptLimit {
             let path = "\(directory)/\(Self.prefix)\(String(self.entropy.next(), radix: 36))"
+            if OperatingSystem.simulated != nil {
+                try LocalDisk().createDirectory(path)
+                return LocalScratchDirectory(path: path, lockPath: path + Self.suffix, lock: -1)
+            }
             let lock = PathCalls.open(path + Self.suffix, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o1600)
             guard lock >= 0 || errno == EEXIST else { throw .last("create '\(path)\(Self.suffix)'") }
             guard lock >= 0 else { continue }

@@ -14,8 +14,11 @@ private import Locks
 
     package init(capacity: Int, in directory: String) throws(EnvironmentError) {
         try LocalDisk().createDirectory(directory)
-        let file = try LocalDisk().unnamedFile(in: directory)
-        guard let start = unsafe mmap(nil, capacity, PROT_READ, MAP_SHARED, file.descriptor, 0),
+        // A simulated disk cannot be mapped, so a simulation uses anonymous memory.
+        let file = OperatingSystem.simulated == nil ? try LocalDisk().unnamedFile(in: directory) : nil
+        let (access, flags) =
+            file == nil ? (PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS) : (PROT_READ, MAP_SHARED)
+        guard let start = unsafe mmap(nil, capacity, access, flags, file?.descriptor ?? -1, 0),
             unsafe start != MAP_FAILED
         else { throw .last("map a temporary file in '\(directory)'") }
         unsafe self.contents = UnsafeRawBufferPointer(start: start, count: capacity)
@@ -25,6 +28,10 @@ private import Locks
     deinit { unsafe munmap(UnsafeMutableRawPointer(mutating: self.contents.baseAddress), self.contents.count) }
 
     package func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(EnvironmentError) {
+        guard OperatingSystem.simulated == nil else {
+            let target = unsafe UnsafeMutableRawBufferPointer(mutating: self.contents)
+            return unsafe UnsafeMutableRawBufferPointer(rebasing: target[offset...]).copyMemory(from: bytes)
+        }
         guard let file = self.file.withLock({ $0 }) else { preconditionFailure("a finished file cannot be written") }
         try unsafe file.write(bytes, at: Int64(offset))
     }

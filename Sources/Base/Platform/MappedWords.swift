@@ -14,6 +14,13 @@ package final class MappedWords: Sendable {
 
     /// Opens and maps the file, creating it zero-filled if it does not exist.
     package init(_ path: String, count: Int) throws(EnvironmentError) {
+        if let address = try OperatingSystem.simulated?.mapWords(path, count: count),
+            let start = unsafe UnsafeMutablePointer<UInt64>(bitPattern: address)
+        {
+            unsafe self.words = start
+            self.count = count
+            return
+        }
         let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }
         defer { close(descriptor) }
@@ -26,7 +33,7 @@ package final class MappedWords: Sendable {
         self.count = count
     }
 
-    deinit { unsafe munmap(self.words, 8 * self.count) }
+    deinit { if OperatingSystem.simulated == nil { unsafe munmap(self.words, 8 * self.count) } }
 
     /// Returns the address of a word, which stays valid until the process ends.
     package func permanentAddress(of place: Int) -> UInt {

@@ -11,18 +11,25 @@ package final class ParentSocket: Sendable {
     private static let peerCredentials: Int32 = 17
 
     private let descriptor: Int32
+    private let simulated: (any SimulatedListener)?
 
     package init(service: String) throws(EnvironmentError) {
+        self.simulated = OperatingSystem.simulated?.listenForChildren(service: service)
+        guard self.simulated == nil else {
+            self.descriptor = -1
+            return
+        }
         let descriptor = try unsafe Self.open(service, of: getpid()) { descriptor, address, length in
             unsafe bind(descriptor, address, length) == 0 && listen(descriptor, SOMAXCONN) == 0
         }
         self.descriptor = descriptor
     }
 
-    deinit { Glibc.close(self.descriptor) }
+    deinit { if let simulated { simulated.close() } else { Glibc.close(self.descriptor) } }
 
     /// Waits for a connection, and returns nil after ``close()``.
     package func accept() -> StreamSocket? {
+        if let simulated { return simulated.accept().map { StreamSocket($0, peer: "a worker process") } }
         while true {
             let descriptor = Glibc.accept(self.descriptor, nil, nil)
             guard descriptor >= 0 else {
@@ -37,10 +44,16 @@ package final class ParentSocket: Sendable {
         }
     }
 
-    package func close() { shutdown(self.descriptor, Int32(SHUT_RDWR)) }
+    package func close() {
+        if let simulated { return simulated.close() }
+        shutdown(self.descriptor, Int32(SHUT_RDWR))
+    }
 
     /// Connects this process to its parent's socket for the given service.
     package static func connect(service: String) throws(EnvironmentError) -> StreamSocket {
+        if let system = OperatingSystem.simulated {
+            return StreamSocket(try system.connectToParent(service: service), peer: "the parent process")
+        }
         let parent = getppid()
         let descriptor = try unsafe self.open(service, of: parent) { descriptor, address, length in
             unsafe Glibc.connect(descriptor, address, length) == 0

@@ -1,4 +1,3 @@
-private import Glibc
 private import Synchronization
 
 /// A monitor of the process's peak anonymous memory, which the kernel does not record.
@@ -29,7 +28,7 @@ package final class PeakMemoryWatch: Sendable {
         let thread = try? PinnedThreads(count: 1, name: "weir-memory", isPinned: false) { _ in
             while isRunning.value.load(ordering: .relaxed) {
                 self.sample()
-                usleep(20_000)
+                Wakeup().wait(milliseconds: 20)
             }
         }
         self.sample()

@@ -27,6 +27,7 @@ package struct PinnedThreads: ~Copyable {
     private static let unpinsOthers: Void = { _ = weir_unpin_new_threads() }()
 
     private let threads: [pthread_t]
+    private var simulatedJoins: [@Sendable () -> Void] = []
 
     /// Starts `count` threads that run `body` with their index.
     ///
@@ -44,6 +45,11 @@ package struct PinnedThreads: ~Copyable {
         isLowPriority: Bool = false,
         body: @escaping @Sendable (_ index: Int) -> Void
     ) throws(EnvironmentError) {
+        if let system = OperatingSystem.simulated {
+            self.threads = []
+            self.simulatedJoins = (0..<count).map { index in system.startThread(name: name) { body(index) } }
+            return
+        }
         let allowed = isPinned ? Processors.allowed() : []
         let processors = (Processors.quota() ?? .max) < allowed.count ? [] : allowed
         if !processors.isEmpty { _ = Self.unpinsOthers }
@@ -67,6 +73,7 @@ package struct PinnedThreads: ~Copyable {
     }
 
     deinit {
+        for join in self.simulatedJoins { join() }
         for thread in self.threads {
             // One of these threads may release the last reference, and a thread cannot join itself.
             if pthread_equal(thread, pthread_self()) != 0 {
@@ -121,6 +128,7 @@ package enum DetachedThread {
         name: String,
         body: @escaping @Sendable () -> Void
     ) throws(EnvironmentError) {
+        guard OperatingSystem.simulated?.startThread(name: name, body) == nil else { return }
         let gate = StartGate()
         let start = ThreadStart(name: name, processor: nil, isLowPriority: false, gate: gate) {
             body()

@@ -1,5 +1,6 @@
 private import Glibc
 internal import PathCalls
+internal import SimulationSwitch
 
 /// The resources that this process has used so far.
 package struct ProcessUsage: Hashable, Sendable {
@@ -20,6 +21,7 @@ package struct ProcessUsage: Hashable, Sendable {
     /// This reads `/proc/self/statm`, which is the cheapest source. The second of its seven fields counts all resident
     /// pages, and the third counts the file-backed pages. `process` selects another process than this one.
     package static func anonymousBytesNow(of process: Int32? = nil) -> Int64 {
+        if let system = OperatingSystem.simulated { return system.anonymousBytes(of: process ?? system.processID) }
         let path = "/proc/\(process.map { String($0) } ?? "self")/statm"
         let pages = (TextFile.read(path) ?? "").utf8.split(separator: UInt8(ascii: " "))
             .compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
@@ -36,7 +38,7 @@ package struct ProcessUsage: Hashable, Sendable {
         var children = rusage()
         unsafe getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &own)
         unsafe getrusage(__rusage_who_t(RUSAGE_CHILDREN.rawValue), &children)
-        let times = [own, children].flatMap { [$0.ru_utime, $0.ru_stime] }
+        let times = (OperatingSystem.simulated == nil ? [own, children] : []).flatMap { [$0.ru_utime, $0.ru_stime] }
         let time = times.reduce(Duration.zero) { sum, time in
             sum + .seconds(time.tv_sec) + .microseconds(Int64(time.tv_usec))
         }

@@ -12,6 +12,7 @@ package enum Processors {
     /// Returns the numbers of the processors that this process may use, or an empty array if the kernel does not report
     /// them.
     package static func allowed() -> [Int32] {
+        if let system = OperatingSystem.simulated { return Array(0..<Int32(system.processorCount)) }
         let buffer = UnsafeMutableBufferPointer<Int32>.allocate(capacity: self.limit)
         defer { unsafe buffer.deallocate() }
         let count = unsafe weir_allowed_cpus(buffer.baseAddress, Int32(self.limit))

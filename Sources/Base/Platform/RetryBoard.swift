@@ -1,4 +1,5 @@
 internal import Locks
+internal import SimulationSwitch
 
 /// The reasons why a job is retrying requests to external systems, which `weir why` shows.
 ///
@@ -7,11 +8,12 @@ package final class RetryBoard: Sendable {
     private struct State {
         var retryingCount = 0
         var reason: String?
-        var shownUntil = ContinuousClock.now
+        var shownUntil = ContinuousClock.Instant.current
     }
 
     /// The board of a process that runs one program, which is any process but a node.
-    package static let process = RetryBoard()
+    package static var process: RetryBoard { self.boards.value }
+    private static let boards = ProcessLocal { RetryBoard() }
     private static let bound = TaskLocal<RetryBoard?>(wrappedValue: nil)
 
     /// The board to which the connectors that are now being created report.
@@ -33,7 +35,9 @@ package final class RetryBoard: Sendable {
 
     /// The latest reason, or nil if no request is being retried.
     package var problem: String? {
-        self.state.withLock { $0.retryingCount > 0 || $0.shownUntil > ContinuousClock.now ? $0.reason : nil }
+        self.state.withLock {
+            $0.retryingCount > 0 || $0.shownUntil > ContinuousClock.Instant.current ? $0.reason : nil
+        }
     }
 
     /// Records a new reason, if any, and a change in the number of requests that are being retried.
@@ -41,7 +45,7 @@ package final class RetryBoard: Sendable {
         self.state.withLock { state in
             state.retryingCount += count
             state.reason = reason ?? state.reason
-            state.shownUntil = ContinuousClock.now + Self.lifetime
+            state.shownUntil = ContinuousClock.Instant.current + Self.lifetime
         }
     }
 

@@ -108,6 +108,7 @@ extension StreamSocket {
 
     /// Waits for data, and returns the number of bytes read, or 0 if the connection has ended or failed.
     package func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        if let simulated { return (try? unsafe simulated.read(into: buffer)) ?? 0 }
         while true {
             let count = unsafe recv(self.descriptor, buffer.baseAddress, buffer.count, 0)
             if count >= 0 || errno != EINTR { return max(count, 0) }
@@ -116,6 +117,7 @@ extension StreamSocket {
 
     /// Writes all the bytes without allocating, and returns false if the connection has failed.
     package func send(all bytes: UnsafeRawBufferPointer) -> Bool {
+        if let simulated { return (try? simulated.write(unsafe Array(bytes))) != nil }
         var offset = 0
         while offset < bytes.count, let start = bytes.baseAddress {
             let count = unsafe Glibc.send(self.descriptor, start + offset, bytes.count - offset, Int32(MSG_NOSIGNAL))

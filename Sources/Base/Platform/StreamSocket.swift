@@ -10,16 +10,24 @@ package final class StreamSocket: Sendable {
 
     /// A human-readable name for the other end.
     package let peer: String
+    let simulated: (any SimulatedSocket)?
 
     /// Takes ownership of a connected socket, which is closed when this object is released.
     package init(adopting descriptor: CInt, peer: String) {
         self.descriptor = descriptor
         self.peer = peer
+        self.simulated = nil
         // Switch the socket to blocking mode.
         _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) & ~O_NONBLOCK)
     }
 
-    deinit { Glibc.close(self.descriptor) }
+    package init(_ simulated: any SimulatedSocket, peer: String) {
+        self.descriptor = -1
+        self.peer = peer
+        self.simulated = simulated
+    }
+
+    deinit { if let simulated { simulated.close() } else { Glibc.close(self.descriptor) } }
 
     package func read(
         into buffer: UnsafeMutableRawBufferPointer,
@@ -27,6 +35,7 @@ package final class StreamSocket: Sendable {
     )
         throws(EnvironmentError) -> Int
     {
+        if let simulated { return try unsafe simulated.read(into: buffer.isEmpty ? next : buffer) }
         var parts = unsafe [
             iovec(iov_base: buffer.baseAddress, iov_len: buffer.count),
             iovec(iov_base: next.baseAddress, iov_len: next.count),
@@ -40,6 +49,7 @@ package final class StreamSocket: Sendable {
 
     /// Writes all the given buffers in order.
     package func write(_ parts: [UnsafeRawBufferPointer]) throws(EnvironmentError) {
+        if let simulated { return try simulated.write(unsafe parts.reduce(into: []) { unsafe $0 += $1 }) }
         var vectors = unsafe parts.map { part in
             unsafe iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
         }
@@ -85,6 +95,7 @@ package final class StreamSocket: Sendable {
     ///
     /// With nil, reads wait indefinitely.
     package func setReadTimeout(_ milliseconds: Int64?) {
+        if let simulated { return simulated.setReadTimeout(milliseconds) }
         let limit = milliseconds ?? 0
         var time = timeval(tv_sec: Int(limit / 1_000), tv_usec: Int(limit % 1_000) * 1_000)
         unsafe setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
@@ -93,5 +104,8 @@ package final class StreamSocket: Sendable {
     /// Shuts down the connection immediately in both directions.
     ///
     /// This may be called from any thread, and more than once.
-    package func close() { shutdown(self.descriptor, Int32(SHUT_RDWR)) }
+    package func close() {
+        if let simulated { return simulated.close() }
+        shutdown(self.descriptor, Int32(SHUT_RDWR))
+    }
 }

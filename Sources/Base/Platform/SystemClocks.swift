@@ -1,5 +1,6 @@
 internal import Environment
 private import Glibc
+internal import SimulationSwitch
 
 /// The operating system's monotonic clock.
 package struct SystemMonotonicClock: MonotonicClock {
@@ -16,6 +17,15 @@ package struct SystemMonotonicClock: MonotonicClock {
     package var nanoseconds: Int64 {
         let time = readClock(CLOCK_MONOTONIC)
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+    }
+}
+
+extension ContinuousClock.Instant {
+    private static let origin = ContinuousClock.now
+
+    /// The current instant, which unlike `now` follows a simulation's time.
+    package static var current: Self {
+        OperatingSystem.simulated.map { self.origin + .nanoseconds($0.monotonicNanoseconds) } ?? .now
     }
 }
 
@@ -44,12 +54,19 @@ package struct SystemEntropy: Entropy {
     package init() {}
 
     package func next() -> UInt64 {
+        if let system = OperatingSystem.simulated { return system.nextEntropy() }
         var system = SystemRandomNumberGenerator()
         return system.next()
     }
 }
 
 private func readClock(_ clock: clockid_t) -> timespec {
+    if let system = OperatingSystem.simulated {
+        let time =
+            clock == CLOCK_REALTIME
+            ? system.wallNanoseconds : clock == CLOCK_MONOTONIC ? system.monotonicNanoseconds : 0
+        return timespec(tv_sec: Int(time / 1_000_000_000), tv_nsec: Int(time % 1_000_000_000))
+    }
     var time = timespec()
     unsafe clock_gettime(clock, &time)
     return time

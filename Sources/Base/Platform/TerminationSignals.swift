@@ -22,13 +22,18 @@ package enum TerminationSignal: Hashable, Sendable {
 ///
 /// At most one instance may exist at a time. Releasing it restores the previous signal handlers.
 package final class TerminationWatch: Sendable {
-    private let thread: pthread_t
+    private let thread: pthread_t?
 
     /// Starts handling the signals.
     ///
     /// - Parameter onSignal: The closure to call on the dedicated thread, for one signal at a time.
     /// - Throws: An error if the pipe or the thread cannot be created.
     package init(onSignal: @escaping @Sendable (TerminationSignal) -> Void) throws(EnvironmentError) {
+        if let system = OperatingSystem.simulated {
+            system.watchTermination(onSignal)
+            self.thread = nil
+            return
+        }
         let descriptor = weir_watch_signals()
         guard descriptor >= 0 else { throw .last("watch for signals") }
         let loop = SignalLoop(descriptor: descriptor, onSignal: onSignal)
@@ -54,12 +59,13 @@ package final class TerminationWatch: Sendable {
     }
 
     deinit {
+        guard let thread else { return }
         weir_unwatch_signals()
         // If the closure releases the last reference, this runs on the signal thread, which cannot join itself.
-        if pthread_equal(self.thread, pthread_self()) != 0 {
-            pthread_detach(self.thread)
+        if pthread_equal(thread, pthread_self()) != 0 {
+            pthread_detach(thread)
         } else {
-            pthread_join(self.thread, nil)
+            pthread_join(thread, nil)
         }
     }
 }

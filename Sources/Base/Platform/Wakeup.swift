@@ -12,6 +12,7 @@ package final class Wakeup: Sendable {
     private nonisolated(unsafe) let mutex: UnsafeMutablePointer<pthread_mutex_t>
     private nonisolated(unsafe) let condition: UnsafeMutablePointer<pthread_cond_t>
     private nonisolated(unsafe) let isSignalled: UnsafeMutablePointer<Bool>
+    private let simulated = OperatingSystem.simulated?.makeSignal()
 
     package init() {
         unsafe self.mutex = .allocate(capacity: 1)
@@ -37,6 +38,7 @@ package final class Wakeup: Sendable {
     }
 
     package func signal() {
+        if let simulated { return simulated.signal() }
         unsafe pthread_mutex_lock(self.mutex)
         unsafe self.isSignalled.pointee = true
         unsafe pthread_mutex_unlock(self.mutex)
@@ -46,6 +48,7 @@ package final class Wakeup: Sendable {
 
     /// Waits for a signal, unless one has arrived since the last wait returned.
     package func wait() {
+        if let simulated { return simulated.wait(milliseconds: nil) }
         unsafe pthread_mutex_lock(self.mutex)
         while unsafe !self.isSignalled.pointee { unsafe pthread_cond_wait(self.condition, self.mutex) }
         unsafe self.isSignalled.pointee = false
@@ -54,6 +57,7 @@ package final class Wakeup: Sendable {
 
     /// Waits for a signal or until the timeout expires, unless a signal has arrived since the last wait returned.
     package func wait(milliseconds: Int64) {
+        if let simulated { return simulated.wait(milliseconds: milliseconds) }
         var deadline = timespec()
         unsafe clock_gettime(CLOCK_MONOTONIC, &deadline)
         let nanoseconds = Int64(deadline.tv_nsec) + milliseconds % 1_000 * 1_000_000

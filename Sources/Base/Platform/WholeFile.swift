@@ -13,9 +13,11 @@ package enum WholeFile {
     package static func write(_ bytes: [UInt8], to path: String, draftSuffix: String = ".new") throws(EnvironmentError)
     {
         let temporary = path + draftSuffix
-        guard PathCalls.unlink(temporary) == 0 || errno == ENOENT else { throw .last("remove '\(temporary)'") }
-        try self.create(temporary, holding: bytes)
-        guard PathCalls.rename(temporary, to: path) == 0 else { throw .last("rename '\(temporary)' to '\(path)'") }
+        do { try LocalDisk().remove(temporary) } catch { guard error.reason == .notFound else { throw error } }
+        let file = try self.create(temporary)
+        try file.write(bytes, at: 0)
+        try file.synchronize()
+        try LocalDisk().rename(temporary, to: path)
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
         try LocalDisk().synchronizeDirectory(directory.isEmpty ? "/" : directory)
     }
@@ -48,22 +50,13 @@ package enum WholeFile {
         return Array(bytes.prefix(count))
     }
 
-    private static func create(_ path: String, holding bytes: [UInt8]) throws(EnvironmentError) {
+    private static func create(_ path: String) throws(EnvironmentError) -> any DiskFile {
+        if let system = OperatingSystem.simulated { return try system.disk.createFile(path) }
         let flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC
         let descriptor = PathCalls.open(path, flags, 0o600)
         guard descriptor >= 0 else { throw .last("create '\(path)'") }
-        let file = LocalFile(path: path, descriptor: descriptor)
         FileOwner.give(descriptor, toOwnerOfDirectoryOf: path)
-        var problem: EnvironmentError?
-        unsafe bytes.withUnsafeBytes { buffer in
-            do throws(EnvironmentError) {
-                unsafe try file.write(buffer, at: 0)
-                try file.synchronize()
-            } catch {
-                problem = error
-            }
-        }
-        if let problem { throw problem }
+        return LocalFile(path: path, descriptor: descriptor)
     }
 }
 

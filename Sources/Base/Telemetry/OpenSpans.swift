@@ -23,7 +23,7 @@ package struct OpenSpans: Sendable {
     /// Ends all the spans now with the given failure, and returns them.
     package mutating func end(failure: String) -> [RecordedSpan] {
         defer { self.spans = [:] }
-        let now = DefaultTracerClock.now.nanosecondsSinceEpoch
+        let now = SpanClock.now
         return self.spans.values.map { span in
             var span = span
             span.endedAt = max(now, span.startedAt)

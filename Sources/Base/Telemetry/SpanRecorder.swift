@@ -33,7 +33,7 @@ package final class SpanRecorder: Tracer {
         ofKind kind: RecordedSpan.Kind = .internal,
         _ attributes: [String: RecordedSpan.Value] = [:]
     ) -> OpenSpan {
-        self.begin(name, under: parent, ofKind: kind, at: DefaultTracerClock.now.nanosecondsSinceEpoch, attributes)
+        self.begin(name, under: parent, ofKind: kind, at: SpanClock.now, attributes)
     }
 
     fileprivate func begin(
@@ -70,7 +70,7 @@ package final class SpanRecorder: Tracer {
         took duration: Duration,
         failure: String?
     ) {
-        let now = DefaultTracerClock.now.nanosecondsSinceEpoch
+        let now = SpanClock.now
         let start = now - min(now, UInt64(max(0, duration / .nanoseconds(1))))
         var span = RecordedSpan(
             context: context,
@@ -115,7 +115,7 @@ package final class SpanRecorder: Tracer {
             operationName,
             under: context()[TraceContextKey.self],
             ofKind: kind,
-            at: instant().nanosecondsSinceEpoch,
+            at: SpanClock.time(of: instant()),
             [:]
         )
     }
@@ -247,7 +247,7 @@ package final class OpenSpan: Span {
     }
 
     package func end<Instant: TracerInstant>(at instant: @autoclosure () -> Instant) {
-        let now = instant().nanosecondsSinceEpoch
+        let now = SpanClock.time(of: instant())
         let ended = self.span.withLock { span -> RecordedSpan? in
             guard span.endedAt == nil else { return nil }
             span.endedAt = max(now, span.startedAt)

@@ -3,6 +3,7 @@ import ClusterMessages
 import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import Glibc
 import GossipCore
 import NIOCore
@@ -57,24 +58,21 @@ extension ClusterNode {
         for link in self.bulkLinks.values { link.flush() }
     }
 
-    /// The time in milliseconds after which a connection with unacknowledged data is closed.
+    /// The options of outbound connections, which are closed if data stays unacknowledged.
     ///
     /// Without this limit, TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a
     /// dead machine.
-    private static let silenceMilliseconds = 5_000
+    private static let linkOptions = TCPOptions(
+        connectSeconds: 1,
+        silenceSeconds: 5,
+        waterMarks: (8 << 20)...(32 << 20)
+    )
 
     private func connect(_ link: PeerLink) {
         let (peer, isBulk) = (link.peer, link.isBulk)
         let (hello, tls) = (self.hello, self.tls)
-        ClientBootstrap(group: self.loop)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(
-                .tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)),
-                value: Self.silenceMilliseconds
-            )
-            .channelOption(.writeBufferWaterMark, value: .init(low: 8 << 20, high: 32 << 20))
-            .connectTimeout(.seconds(1))
-            .channelInitializer { channel in
+        Self.linkOptions
+            .connect(to: link.address.host, port: link.address.port, on: self.loop) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try tls?.secureClient(channel, expecting: peer)
                     try channel.pipeline.syncOperations.addHandlers(
@@ -83,7 +81,6 @@ extension ClusterNode {
                     )
                 }
             }
-            .connect(host: link.address.host, port: link.address.port)
             .whenComplete { result in
                 self.assumeIsolated { node in
                     switch result {
@@ -110,8 +107,9 @@ extension ClusterNode {
     }
 
     private static func isRefusal(_ error: any Error) -> Bool {
+        if let error = error as? IOError { return error.errnoCode == ECONNREFUSED }
         guard let error = error as? NIOConnectionError, !error.connectionErrors.isEmpty else { return false }
-        return error.connectionErrors.allSatisfy { ($0.error as? IOError)?.errnoCode == ECONNREFUSED }
+        return error.connectionErrors.allSatisfy { self.isRefusal($0.error) }
     }
 
     func linkChanged(_ peer: ReplicaID, isBulk: Bool, _ event: PeerLink.Event) {

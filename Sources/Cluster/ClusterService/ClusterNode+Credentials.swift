@@ -2,9 +2,9 @@ import ClusterMessages
 import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import FoundationEssentials
 import NIOCore
-import NIOPosix
 import Platform
 import SecureChannels
 

@@ -3,8 +3,8 @@ import ClusterMessages
 import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import NIOCore
-import NIOPosix
 import RaftCore
 import SecureChannels
 

@@ -1,10 +1,10 @@
-import ClusterMessages
 package import ClusterCore
+import ClusterMessages
 package import CoreTypes
 import Environment
+import EventLoops
 import GossipCore
 import NIOCore
-import NIOPosix
 import RaftCore
 
 /// Management of this node's replicas.

@@ -3,6 +3,7 @@ import ClusterMessages
 import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import FoundationEssentials
 import NIOCore
 import NIOPosix
@@ -166,10 +167,9 @@ extension ClusterNode {
         defer { timeout.cancel() }
         let channel: any Channel
         do {
-            channel = try await ClientBootstrap(group: self.loop)
-                // A round of probes takes as long as its slowest peer.
-                .connectTimeout(.seconds(request.isProbe ? 2 : 10))
-                .channelInitializer { channel in
+            // A round of probes takes as long as its slowest peer.
+            channel = try await TCPOptions(connectSeconds: request.isProbe ? 2 : 10)
+                .connect(to: member.host, port: member.port, on: self.loop) { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try joining?.secureClient(channel)
                         try channel.pipeline.syncOperations.addHandlers(
@@ -178,7 +178,7 @@ extension ClusterNode {
                         )
                     }
                 }
-                .connect(host: member.host, port: member.port).get()
+                .get()
         } catch {
             promise.fail(error)
             return try await promise.futureResult.get()

@@ -3,9 +3,9 @@ import ClusterMessages
 package import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import GossipCore
 import NIOCore
-import NIOPosix
 import Platform
 import RaftCore
 import SecureChannels
@@ -21,13 +21,13 @@ package actor ClusterNode {
     nonisolated let loop: any EventLoop
     nonisolated let log: @Sendable (String) -> Void
     let lines: RepeatedLines
-    private let threads: MultiThreadedEventLoopGroup
+    private let threads: any EventLoopGroup
     let disk: any Disk = PrivateDisk()
     private let clock = SystemMonotonicClock()
     private var directoryLock: DirectoryLock?
 
     /// The thread for blocking writes to the identity file.
-    let files = NIOThreadPool(numberOfThreads: 1)
+    let files = BlockingThreads(count: 1)
 
     // This node's identity.
     var identity = Weir_Cluster_NodeIdentity()
@@ -166,10 +166,9 @@ package actor ClusterNode {
         let lines = RepeatedLines(log)
         self.lines = lines
         self.log = { lines.write($0) }
-        self.threads = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        self.threads = Loops.makeGroup()
         self.loop = self.threads.next()
-        var entropy = SystemRandomNumberGenerator()
-        self.random = SplitMix64(seed: entropy.next())
+        self.random = SplitMix64(seed: SystemEntropy().next())
         self.calls = CallTable(start: self.random.next())
         self.requests = NodeRequestTable(start: self.random.next())
         self.gossip = GossipMember(id: self.id, configuration: configuration.gossip, seed: 0)
@@ -269,11 +268,8 @@ package actor ClusterNode {
     /// Listens on an address and returns the port.
     private func listen(on address: NodeAddress) async throws(ClusterError) -> Int {
         do {
-            let channel = try await ServerBootstrap(group: self.loop)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .childChannelOption(.socketOption(.so_keepalive), value: 1)
-                .childChannelInitializer { channel in
+            let channel = try await TCPOptions(keepsAlive: true)
+                .listen(on: address.host, port: address.port, loop: self.loop) { channel in
                     channel.eventLoop.makeCompletedFuture {
                         let tls = self.assumeIsolated { $0.tls }
                         // A node that is joining a secured cluster accepts no connections until it has its certificate.
@@ -287,7 +283,7 @@ package actor ClusterNode {
                         )
                     }
                 }
-                .bind(host: address.host, port: address.port).get()
+                .get()
             self.listeners.append(channel)
             return channel.localAddress?.port ?? address.port
         } catch {
@@ -360,8 +356,8 @@ package actor ClusterNode {
         self.identity.nodes = nodes
         let (identity, log) = (self.identity, self.log)
         let file = IdentityFile(disk: self.disk, directory: self.configuration.directory)
-        self.files.submit { state in
-            guard case .active = state else { return }
+        self.files.submit { isActive in
+            guard isActive else { return }
             do { try file.write(identity) } catch { log("\(error)") }
         }
     }

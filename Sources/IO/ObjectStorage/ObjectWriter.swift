@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import Platform
 internal import Synchronization
 
 /// A writer of a sequence of objects, whose memory depends neither on their number nor on their size.
@@ -129,7 +130,7 @@ extension ObjectStore {
 extension ConnectorCaller {
     /// Runs optional work, ignoring its failure, and gives up on a store that is still not responding after 5 seconds.
     package static func cleaningUp(_ work: () throws -> Void) {
-        let end = ContinuousClock.now + .seconds(5)
-        try? ConnectorCaller(warn: self.current?.warn, isCancelled: { .now > end }).run(work)
+        let end = ContinuousClock.Instant.current + .seconds(5)
+        try? ConnectorCaller(warn: self.current?.warn, isCancelled: { .current > end }).run(work)
     }
 }

@@ -1,6 +1,6 @@
 package import ConnectorKit
-internal import Dispatch
 internal import Locks
+internal import Platform
 
 /// The result of an operation that may still be running.
 ///
@@ -43,11 +43,11 @@ package final class Pending<Value: Sendable>: Sendable {
     /// Blocks until the operation ends, or until `isCancelled` or the current ``ConnectorCaller`` cancels the wait.
     package func wait(unless isCancelled: () -> Bool = { false }) throws(ConnectorError) -> Value {
         if let result = self.result { return try result.get() }
-        let (signal, caller) = (DispatchSemaphore(value: 0), ConnectorCaller.current)
+        let (signal, caller) = (Wakeup(), ConnectorCaller.current)
         self.notify { signal.signal() }
         var waitCount = 0
         while true {
-            _ = signal.wait(timeout: .now() + .milliseconds(100))
+            signal.wait(milliseconds: 100)
             if let result = self.result { return try result.get() }
             waitCount += 1
             // A cancelled job still aborts its uploads, so each request has a second to finish.

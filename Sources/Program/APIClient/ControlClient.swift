@@ -1,8 +1,8 @@
 package import ClusterService
+import EventLoops
 import Locks
 import NIOCore
 import NIOHTTP1
-import NIOPosix
 import Platform
 import SecureChannels
 
@@ -211,7 +211,7 @@ package struct ControlClient: Sendable {
         _ seconds: Int64,
         connectSeconds: Int64
     ) throws(SendProblem) -> Reply {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let loop = Loops.shared
         let promise = loop.makePromise(of: Reply.self)
         let timeout = loop.scheduleTask(in: .seconds(seconds)) {
             promise.fail(ChannelError.connectTimeout(.seconds(seconds)))
@@ -220,9 +220,8 @@ package struct ControlClient: Sendable {
         let (security, server, receiver) = (self.security, self.server, request.receiver)
         var isSent = false
         do {
-            let channel = try ClientBootstrap(group: loop)
-                .connectTimeout(.seconds(connectSeconds))
-                .channelInitializer { channel in
+            let channel = try TCPOptions(connectSeconds: connectSeconds)
+                .connect(to: server.host, port: server.port, on: loop) { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try security?.secureClient(channel, host: server.host)
                         try channel.pipeline.syncOperations.addHTTPClientHandlers()
@@ -231,7 +230,7 @@ package struct ControlClient: Sendable {
                         )
                     }
                 }
-                .connect(host: self.server.host, port: self.server.port).wait()
+                .waitForResult()
             var head = HTTPRequestHead(version: .http1_1, method: request.method.name, uri: request.path)
             head.headers = ["Host": "\(self.server)", "Connection": "close", "Content-Length": "\(request.body.count)"]
             for header in request.headers { head.headers.replaceOrAdd(name: header.name, value: header.value) }
@@ -245,7 +244,7 @@ package struct ControlClient: Sendable {
             channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
             defer { channel.close(promise: nil) }
             if request.checksLiveness { try self.waitWhileAlive(for: promise.futureResult) }
-            return try promise.futureResult.wait()
+            return try promise.futureResult.waitForResult()
         } catch {
             promise.fail(error)
             // The request is held back until the certificate has been accepted.

@@ -18,7 +18,7 @@ struct RunSession {
     /// Whether stream metrics are printed as JSON while the streams run.
     private let watchesStreams: Bool
     private let memory = PeakMemoryWatch()
-    private let start = ContinuousClock.now
+    private let start = ContinuousClock.Instant.current
 
     /// A function that turns a checked program into a runnable program.
     typealias MakeProgram = (CheckedFile, RunOptions, any RunObserver) -> RunnableProgram
@@ -214,7 +214,7 @@ struct RunSession {
                 jobs: jobs,
                 failure: failure,
                 diagnostics: diagnostics,
-                elapsed: ContinuousClock.now - self.start,
+                elapsed: ContinuousClock.Instant.current - self.start,
                 usage: RunUsage(
                     processorTime: usage.processorTime,
                     residentBytesPeak: usage.residentBytesPeak,

@@ -1,4 +1,3 @@
-private import Glibc
 import Locks
 import Platform
 
@@ -36,7 +35,7 @@ final class StopRequest: Sendable {
             self.console.note("stopped immediately; the next run will remove any partial output")
             // `exit` would destroy state that other threads are still using.
             ProcessOutput.errors.drain()
-            _exit(signal.exitCode)
+            ProcessRank.endNow(code: signal.exitCode)
         }
         self.console.note("\(self.note()); press Ctrl-C again to exit immediately")
         self.cancel()

@@ -1,7 +1,7 @@
 import APIClient
 import Credentials
+import EventLoops
 import Locks
-import NIOPosix
 import Platform
 
 /// The tokens that a node accepts, reloaded whenever their file changes.
@@ -40,7 +40,7 @@ final class AccessTokens: Sendable {
     func follow(log: @Sendable (String) -> Void, onChange: @Sendable ([UInt8]) -> Void = { _ in }) async {
         var reload = TokenReload(contents: self.firstContents)
         while (try? await Task.sleep(for: Self.pollInterval)) != nil,  // tidy:allow the file is polled
-            let reading = try? await NIOThreadPool.singleton.runIfActive({ Self.read(self.path) })
+            let reading = try? await BlockingThreads.shared.runIfActive({ Self.read(self.path) })
         {
             switch reload.step(reading) {
             case nil: continue

@@ -43,9 +43,14 @@ package struct ControlAccess: Sendable {
     /// Creates the builder that configures the server's connections.
     ///
     /// `keys` serves simple key requests on the fast path.
-    func makeServer(_ connections: OpenConnections, keys: KeyService) throws(ControlAccessError) -> HTTPServerBuilder {
+    func makeServer(
+        _ connections: OpenConnections,
+        keys: KeyService
+    ) throws(ControlAccessError)
+        -> @Sendable (@escaping HTTPChannelHandler.Responder) -> ServedChannel<ReceivingChannel>
+    {
         let tls = try self.makeTLSContext()
-        return HTTPServerBuilder { responder in
+        return { responder in
             // Idle timeouts are enforced by `RequestReception`, which sees all requests.
             let channel = HTTP1Channel(responder: responder, configuration: .init(idleTimeout: nil))
             return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls), in: connections)

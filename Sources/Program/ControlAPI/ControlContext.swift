@@ -1,6 +1,7 @@
 import Credentials
 import Hummingbird
 import Locks
+import Logging
 import NIOCore
 
 /// The authenticated identity of the client that sent a request.
@@ -26,6 +27,13 @@ struct ControlContext: RequestContext {
     init(source: Source) {
         self.coreContext = CoreRequestContextStorage(source: source)
         self.channel = source.channel
+    }
+
+    /// Creates the context of a request that ``SimulatedServer`` has received.
+    init(on channel: any Channel, logger: Logger) {
+        struct Origin: RequestContextSource { let logger: Logger }
+        self.coreContext = CoreRequestContextStorage(source: Origin(logger: logger))
+        self.channel = channel
     }
 
     /// The remote IP address.

@@ -9,6 +9,7 @@ import JobsCore
 import Logging
 import NIOCore
 package import NodeRuntime
+import Platform
 package import ProgramRuntime
 import SQLProcess
 package import Telemetry
@@ -119,24 +120,14 @@ package struct ControlServer: Sendable {
         DashboardRoutes().add(to: router)
         router.refuseOtherMethods()
         let (address, connections) = (self.address, self.connections)
-        let application = Application(
-            router: router,
-            server: try self.access.makeServer(
-                self.connections,
-                keys: KeyService(node: self.node, data: self.data, maps: maps, origins: origins, access: access)
-            ),
-            configuration: .init(address: .hostname(address.host, port: address.port), serverName: Self.name),
-            onServerRunning: { channel in
+        let keys = KeyService(node: self.node, data: self.data, maps: maps, origins: origins, access: access)
+        do {
+            async let _ = self.access.tokens?.follow(log: self.access.log) { self.sql.setTokens($0) }
+            try await self.serve(router, keys: keys) { channel in
                 connections.listen(on: channel)
                 await onRunning(NodeAddress(host: address.host, port: channel.localAddress?.port ?? address.port))
                 if let backups { await self.node.attach(backups, observing: nil, receiving: nil) }
-            },
-            eventLoopGroupProvider: .singleton,
-            logger: Logger(label: "weir") { _ in SwiftLogNoOpLogHandler() }
-        )
-        do {
-            async let _ = self.access.tokens?.follow(log: self.access.log) { self.sql.setTokens($0) }
-            try await application.run()
+            }
         } catch {
             // An error is expected if the server was closed on purpose.
             guard connections.isClosing else {
@@ -146,6 +137,32 @@ package struct ControlServer: Sendable {
         }
         if !connections.isClosing { connections.abort() }
         await connections.waitForEnd()
+    }
+
+    private func serve(
+        _ router: Router<ControlContext>,
+        keys: KeyService,
+        onRunning: @escaping @Sendable (any Channel) async -> Void
+    ) async throws {
+        let makeChannel = try self.access.makeServer(self.connections, keys: keys)
+        let logger = Logger(label: "weir") { _ in SwiftLogNoOpLogHandler() }
+        guard OperatingSystem.simulated == nil else {
+            return try await SimulatedServer.run(
+                router.buildResponder(),
+                on: self.address,
+                logger: logger,
+                makeChannel: makeChannel,
+                onRunning: onRunning
+            )
+        }
+        try await Application(
+            router: router,
+            server: HTTPServerBuilder { makeChannel($0) },
+            configuration: .init(address: .hostname(self.address.host, port: self.address.port), serverName: Self.name),
+            onServerRunning: { await onRunning($0) },
+            eventLoopGroupProvider: .singleton,
+            logger: logger
+        ).run()
     }
 }
 

@@ -9,7 +9,8 @@ import NIOCore
 final class OpenConnections: Sendable {
     private struct State {
         var listener: (any Channel)?
-        var open: [ObjectIdentifier: any Channel] = [:]
+        var open: [Int: any Channel] = [:]
+        var lastKey = 0
         var isClosing = false
         var isAborted = false
     }
@@ -31,10 +32,10 @@ final class OpenConnections: Sendable {
     }
 
     fileprivate func add(_ channel: any Channel) {
-        let key = ObjectIdentifier(channel)
-        let isAborted = self.state.withLock { state in
-            state.open[key] = channel
-            return state.isAborted
+        let (key, isAborted) = self.state.withLock { state in
+            state.lastKey += 1
+            state.open[state.lastKey] = channel
+            return (state.lastKey, state.isAborted)
         }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.open[key] = nil } }
         if isAborted { channel.close(promise: nil) }

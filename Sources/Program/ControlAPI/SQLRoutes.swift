@@ -1,10 +1,10 @@
 import APIClient
 import Credentials
+import EventLoops
 import HTTPTypes
 import Hummingbird
 import Locks
 import NIOCore
-import NIOPosix
 import SQLProcess
 
 /// The routes below `/v1/sql`, which pass requests to the node's SQL process without parsing them.
@@ -39,7 +39,7 @@ struct SQLRoutes {
         defer { watch?.cancel() }
         let (reply, first): (SQLReply, [UInt8]) = await withCheckedContinuation { continuation in
             exchange.start(call, body: body) { continuation.resume(returning: ($0, $1)) }
-            let (loop, interval) = (MultiThreadedEventLoopGroup.singleton.next(), TimeAmount.milliseconds(100))
+            let (loop, interval) = (Loops.shared, TimeAmount.milliseconds(100))
             watch = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
                 if presence.isGone { exchange.cancel() }
             }

@@ -110,14 +110,14 @@ struct Prompt {
     }
 
     private func execute(_ text: String) -> SQLShell.Status? {
-        let start = ContinuousClock.now
+        let start = ContinuousClock.Instant.current
         let status = self.shell.run(SourceFile(name: "<input>", text: text))
         switch status {
         case .stopped(TerminationSignal.interrupt.exitCode): self.note("the query was cancelled")
         case .stopped, .outputFailed: return status
         case .finished, .failed, .refused: break
         }
-        if self.showsTime { self.note("time: \(Quantity.duration(ContinuousClock.now - start))") }
+        if self.showsTime { self.note("time: \(Quantity.duration(ContinuousClock.Instant.current - start))") }
         return nil
     }
 

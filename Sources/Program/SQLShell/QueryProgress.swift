@@ -45,11 +45,13 @@ final class QueryProgress: RunObserver, ResultScreen {
     /// Runs `body`, and keeps the bar up to date until it returns.
     func showing<Result>(_ body: () -> Result) -> Result {
         guard self.console.showsBars else { return body() }
-        let (isOver, wakeup, start) = (Flag(), Wakeup(), ContinuousClock.now)
+        let (isOver, wakeup, start) = (Flag(), Wakeup(), ContinuousClock.Instant.current)
         // The progress bar is optional, so run the query even if the thread cannot be started.
         let thread = try? PinnedThreads(count: 1, name: "weir-bar", isPinned: false) { _ in
             while !isOver.value.load(ordering: .relaxed) {
-                if ContinuousClock.now - start >= Self.delay { self.draw(elapsed: ContinuousClock.now - start) }
+                if ContinuousClock.Instant.current - start >= Self.delay {
+                    self.draw(elapsed: ContinuousClock.Instant.current - start)
+                }
                 wakeup.wait(milliseconds: Self.intervalMilliseconds)
             }
         }

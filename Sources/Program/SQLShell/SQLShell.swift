@@ -119,12 +119,12 @@ private final class StopSignal: Sendable {
 
     func receive(_ signal: TerminationSignal) {
         let start = self.first.withLock { first in
-            let start = first?.at ?? .now
+            let start = first?.at ?? .current
             first = (first?.signal == .terminate ? .terminate : signal, start)
             return start
         }
         self.cancellation.cancel()
-        guard ContinuousClock.now - start > Self.timeout else { return }
+        guard ContinuousClock.Instant.current - start > Self.timeout else { return }
         self.console.note("stopped immediately; the next run will remove any partial output")
         // `exit` would destroy state that other threads are still using.
         _exit(signal.exitCode)

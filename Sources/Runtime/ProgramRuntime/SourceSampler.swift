@@ -3,6 +3,7 @@ internal import Engine
 package import FluentSyntax
 package import JobPlan
 internal import ObjectStorage
+internal import Platform
 
 /// A sampler that reads the first records of a program's JSON files, or of CSV files with a header.
 package struct SourceSampler: RecordSampling {
@@ -24,8 +25,8 @@ package struct SourceSampler: RecordSampling {
     package func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
         let isRemote = source.settings(overwriting: false).texts.contains { ObjectURL($0) != nil }
         guard self.readsRemoteFiles || !isRemote else { return nil }
-        let deadline = ContinuousClock.now + Self.remoteTimeout
-        return ConnectorCaller(warn: { _ in }, isCancelled: { .now > deadline }).run { self.read(source, format) }
+        let deadline = ContinuousClock.Instant.current + Self.remoteTimeout
+        return ConnectorCaller(warn: { _ in }, isCancelled: { .current > deadline }).run { self.read(source, format) }
     }
 
     private func read(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {

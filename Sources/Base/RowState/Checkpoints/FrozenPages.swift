@@ -1,4 +1,4 @@
-internal import Synchronization
+internal import Locks
 
 /// A copy-on-write snapshot of the pages for one checkpoint, which another thread encodes while the store continues to
 /// be modified.

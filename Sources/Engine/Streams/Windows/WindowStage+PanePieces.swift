@@ -1,5 +1,5 @@
 internal import CoreTypes
-internal import Synchronization
+internal import SimulationSwitch
 internal import WireFormat
 
 /// The name of the pieces that hold one large table of firing counts, such as `early/86400000`.
@@ -19,12 +19,12 @@ package struct PanePiece {
         return Int64(parts[1]).map { PanePiece(kind: kind, end: $0) }
     }
 
-    private static let isDisabled = Atomic(false)
+    private static let isDisabled = ProcessWord()
 
     /// Makes new stages write all firing counts to their first piece, which the previous release reads.
-    package static func disable() { self.isDisabled.store(true, ordering: .relaxed) }
+    package static func disable() { self.isDisabled.store(1) }
 
-    static var isEnabled: Bool { !self.isDisabled.load(ordering: .relaxed) }
+    static var isEnabled: Bool { self.isDisabled.load() == 0 }
 }
 
 /// The incremental checkpoints of firing counts.

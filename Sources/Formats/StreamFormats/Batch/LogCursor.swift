@@ -44,17 +44,17 @@ final class LogCursor {
     /// Reads the next messages, or returns false at the end of the ranges.
     func advance() throws(ConnectorError) -> Bool {
         self.block.removeAll()
-        var (since, hasWarned) = (ContinuousClock.now, false)
+        var (since, hasWarned) = (ContinuousClock.Instant.current, false)
         while self.block.count == 0, let first = self.pending.first {
             try self.poll()
             guard self.polled.count == 0, !self.pending.isEmpty else {
-                since = .now
+                since = .current
                 continue
             }
             if ConnectorCaller.current?.isCancelled() == true {
                 throw ConnectorError(.external, retry: .never, "the job was cancelled")
             }
-            let silence = Int64((.now - since) / .milliseconds(1))
+            let silence = Int64((.current - since) / .milliseconds(1))
             if silence >= Self.warningMilliseconds, !hasWarned, let reason = self.reader.warning {
                 self.warn("the job waits to read '\(self.ranges[first].name)': \(reason)")
                 hasWarned = true

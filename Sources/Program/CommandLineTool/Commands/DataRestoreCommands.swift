@@ -160,7 +160,7 @@ struct SnapshotSender {
     private static let pauseMilliseconds: Int64 = 500
 
     private let options: ServerOptions
-    private let name = UUID().uuidString
+    private let name = (0..<2).map { _ in String(SystemEntropy().next(), radix: 36) }.joined(separator: "-")
     private var part: [UInt8] = []
     private var partCount = 0
 

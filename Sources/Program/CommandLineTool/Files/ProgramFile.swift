@@ -16,6 +16,9 @@ enum ProgramFile {
 
     /// Reads the program at the given path, or from standard input if the path is ``standardInput``.
     static func read(_ path: String) throws(ProgramFileError) -> SourceFile {
+        if OperatingSystem.simulated != nil, let bytes = try? WholeFile.read(path, byteLimit: self.bytesLimit) {
+            return SourceFile(name: path, bytes: bytes)
+        }
         let isStandardInput = path == self.standardInput
         let descriptor = isStandardInput ? STDIN_FILENO : PathCalls.open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw ProgramFileError(EnvironmentError.last("read the program '\(path)'")) }

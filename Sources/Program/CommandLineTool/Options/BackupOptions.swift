@@ -39,7 +39,7 @@ struct BackupOptions: ParsableArguments {
 
     /// Returns the node's settings and passes the location to its workers; call it before any thread starts.
     func activate() -> BackupSettings? {
-        _ = unsafe setenv(Self.variable, self.backupTo?.text ?? "", 1)
+        ProcessEnvironment.set(Self.variable, to: self.backupTo?.text ?? "")
         guard let location = self.backupTo, let interval = try? TimeValue.positive(self.backupInterval) else {
             return nil
         }

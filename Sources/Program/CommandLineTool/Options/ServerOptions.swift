@@ -130,7 +130,7 @@ struct ServerOptions: ParsableArguments {
         as type: Value.Type,
         _ console: Console
     ) -> Result<Value, ServerProblem> {
-        let key = [(name: "Idempotency-Key", value: UUID().uuidString)]
+        let key = [(name: "Idempotency-Key", value: "\(SystemEntropy().next())-\(SystemEntropy().next())")]
         var deadline: ContinuousClock.Instant?
         while true {
             do {
@@ -140,7 +140,7 @@ struct ServerOptions: ParsableArguments {
             } catch {
                 // A node that has never been reached probably has another address.
                 let isTransient = error.isPassing || error.isInDoubt
-                guard isTransient, deadline.map({ .now < $0 }) ?? error.isInDoubt else {
+                guard isTransient, deadline.map({ .current < $0 }) ?? error.isInDoubt else {
                     console.note("error: \(error.message)")
                     if isTransient, deadline != nil {
                         console.note("the job may have started; check 'weir jobs' before you submit it again")
@@ -148,7 +148,7 @@ struct ServerOptions: ParsableArguments {
                     return .failure(error)
                 }
                 if deadline == nil { console.note("the cluster has not confirmed the submission yet; retrying") }
-                deadline = deadline ?? .now + Self.retryLimit
+                deadline = deadline ?? .current + Self.retryLimit
                 Wakeup().wait(milliseconds: Self.retryMilliseconds)
             }
         }

@@ -2,10 +2,11 @@ import ActorsCore
 import CoreTypes
 import DataCore
 import Engine
+import EventLoops
 import FluentSyntax
 import HTTPTypes
 import Hummingbird
-import NIOPosix
+import Platform
 import Telemetry
 import WireFormat
 
@@ -45,7 +46,7 @@ struct ActorRoutes {
         let store = try await self.data.copy()
         let transients = await self.data.survey(TransientSurvey.Request(program: program))
         // With a million actors this is slow, so it runs on the thread pool to keep other requests responsive.
-        let survey = try await NIOThreadPool.singleton.runIfActive { ActorSurvey(store, program: program, transients) }
+        let survey = try await BlockingThreads.shared.runIfActive { ActorSurvey(store, program: program, transients) }
         return MapRoutes.response(survey.json)
     }
 
@@ -58,7 +59,7 @@ struct ActorRoutes {
         )
         guard transients.members.isEmpty else { return MapRoutes.response(Self.list(transients, program).text) }
         let store = try await self.data.copy()
-        let document = try await NIOThreadPool.singleton.runIfActive {
+        let document = try await BlockingThreads.shared.runIfActive {
             try Self.list(store, program, prefix: Array(prefix), after: after)
         }
         return MapRoutes.response(document.text)
@@ -260,10 +261,10 @@ struct ActorRoutes {
         milliseconds: Int64,
         _ presence: ClientPresence
     ) async throws -> ActorReply? {
-        let end = ContinuousClock.now + .milliseconds(milliseconds)
+        let end = ContinuousClock.Instant.current + .milliseconds(milliseconds)
         while !presence.isGone {
             if let row = try await self.data.row(request.replyKey) { return try? ActorReply(row.value) }
-            let left = Int64((end - .now) / .milliseconds(1))
+            let left = Int64((end - .current) / .milliseconds(1))
             guard left > 0 else { return nil }
             await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
         }

@@ -3,11 +3,11 @@ import BackupStorage
 import CoreTypes
 import Credentials
 import Environment
+import EventLoops
 import HTTPTypes
 import Hummingbird
 internal import JobManagement
 import JobsCore
-import NIOPosix
 import ObjectStorage
 import Platform
 import ProgramRuntime
@@ -19,7 +19,7 @@ extension JobRoutes {
 
     /// The threads that upload savepoints; further requests wait for one.
     private static let uploaders = {
-        let threads = NIOThreadPool(numberOfThreads: 2)
+        let threads = BlockingThreads(count: 2)
         threads.start()
         return threads
     }()

@@ -5,11 +5,11 @@ import Credentials
 import DataCore
 import Engine
 import Environment
+import EventLoops
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 import NIOCore
-import NIOPosix
 import ProgramRuntime
 
 /// The routes for administering the cluster's transactional store.
@@ -38,7 +38,7 @@ struct DataRoutes {
 
     private func list() async throws -> Response {
         let store = try await self.data.copy()
-        let sizes = try await NIOThreadPool.singleton.runIfActive { store.sizes }
+        let sizes = try await BlockingThreads.shared.runIfActive { store.sizes }
         let spaces = sizes.sorted { $0.key < $1.key }.map { name, size in
             DataSizesDocument.Space(name: name, rows: size.rowCount, items: size.itemCount, bytes: size.byteCount)
         }
@@ -89,7 +89,7 @@ struct DataRoutes {
     private static func stream(_ lines: SnapshotLines) -> Response {
         let body = ResponseBody { writer in
             var lines = lines
-            while let part = try await NIOThreadPool.singleton.runIfActive({ [lines] in
+            while let part = try await BlockingThreads.shared.runIfActive({ [lines] in
                 var rest = lines
                 return rest.next().map { (text: $0, rest: rest) }
             }) {

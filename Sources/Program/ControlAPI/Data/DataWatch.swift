@@ -1,8 +1,8 @@
 import DataCore
 import DataService
+import EventLoops
 import Locks
 import NIOCore
-import NIOPosix
 
 /// An observer of the store that wakes waiting requests when their row or queue changes.
 ///
@@ -39,7 +39,7 @@ final class DataWatch: DataFollower {
 
         /// Waits until there has been a change since the last call, or until the timeout expires.
         func change(milliseconds: Int64) async {
-            let timer = MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: .milliseconds(milliseconds)) {
+            let timer = Loops.shared.scheduleTask(in: .milliseconds(milliseconds)) {
                 self.ring()
             }
             defer { timer.cancel() }

@@ -2,6 +2,7 @@ import DataCore
 import HTTPTypes
 import Hummingbird
 import NIOCore
+import Platform
 import RaftKV
 import WireFormat
 
@@ -62,7 +63,7 @@ struct MapRoutes {
         let ticket = wait.map { _ in self.data.watch.begin(key) }
         defer { ticket.map { self.data.watch.end($0) } }
         let presence = ticket == nil ? nil : await context.presence()
-        let end = ContinuousClock.now + .milliseconds(wait ?? 0)
+        let end = ContinuousClock.Instant.current + .milliseconds(wait ?? 0)
         // If the client has already seen a value, removal of the key also ends the wait. Otherwise, wait for the key to
         // appear.
         var knowsValue = preconditions.namesKnownVersion
@@ -70,7 +71,7 @@ struct MapRoutes {
             let row = try await self.data.row(key)
             knowsValue = knowsValue || row != nil
             let verdict = preconditions.verdict(for: row?.version)
-            let left = Int64((end - .now) / .milliseconds(1))
+            let left = Int64((end - .current) / .milliseconds(1))
             if let ticket, row == nil ? !knowsValue : verdict == .unchanged, left > 0, presence?.isGone == false {
                 await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
                 continue

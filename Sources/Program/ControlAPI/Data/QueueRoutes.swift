@@ -1,6 +1,7 @@
 import DataCore
 import HTTPTypes
 import Hummingbird
+import Platform
 import WireFormat
 
 /// The routes for the queues of programs.
@@ -131,13 +132,13 @@ struct QueueRoutes {
         let wait = try RequestPath.wait(of: request) ?? 0
         let ticket = self.data.watch.begin(queue)
         defer { self.data.watch.end(ticket) }
-        let end = ContinuousClock.now + .milliseconds(wait)
+        let end = ContinuousClock.Instant.current + .milliseconds(wait)
         let presence = await context.presence()
         // An item dequeued for a disconnected client would be lost.
         while !presence.isGone {
             if let item = try await take() { return MapRoutes.response(item) }
             repeat {
-                let left = Int64((end - .now) / .milliseconds(1))
+                let left = Int64((end - .current) / .milliseconds(1))
                 guard left > 0 else { return Response(status: .noContent) }
                 await ticket.change(milliseconds: min(left, self.data.watch.pollMilliseconds))
             } while try await self.data.extent(of: queue).freeCount == 0 && !presence.isGone

@@ -1,8 +1,9 @@
 import DataCore
+import EventLoops
 import HTTPTypes
 import Locks
 import NIOCore
-import NIOPosix
+import Platform
 
 /// A queue that batches this node's transactions on contended keys, which would conflict repeatedly if committed
 /// separately.
@@ -42,7 +43,7 @@ final class TransactionLine: Sendable {
         ///
         /// They are treated as contended until `end`.
         var keys: Set<DataKey> = []
-        var end = ContinuousClock.now
+        var end = ContinuousClock.Instant.current
     }
 
     private let data: DataAccess
@@ -65,7 +66,7 @@ final class TransactionLine: Sendable {
     /// Returns whether the transaction reads a key that was recently contended.
     func isContended(_ member: Member) -> Bool {
         self.state.withLock { state in
-            !state.keys.isEmpty && state.end > .now && member.requested.reads.contains { state.keys.contains($0) }
+            !state.keys.isEmpty && state.end > .current && member.requested.reads.contains { state.keys.contains($0) }
         }
     }
 
@@ -109,11 +110,11 @@ final class TransactionLine: Sendable {
     private func commitFirst(_ own: Member) async throws -> Reply {
         var random = SystemRandomNumberGenerator()
         var isAlone = false
-        let (owner, begin) = (random.next(), ContinuousClock.now)
+        let (owner, begin) = (random.next(), ContinuousClock.Instant.current)
         for attempt in 1...DataAccess.attemptLimit {
             let pause = TimeAmount.microseconds(Int64.random(in: Self.pauseMicroseconds, using: &random))
-            try await MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: pause) {}.futureResult.get()
-            let elapsed = Int64((ContinuousClock.now - begin) / .milliseconds(1))
+            try await Loops.shared.scheduleTask(in: pause) {}.futureResult.get()
+            let elapsed = Int64((ContinuousClock.Instant.current - begin) / .milliseconds(1))
             let priority = DataTransaction.Priority(owner: owner, attempt: attempt, elapsedMilliseconds: elapsed)
             switch await self.commit(own, isAlone ? [] : self.takeWaiting(with: own), priority) {
             case .told(let result): return try result.get()
@@ -129,7 +130,7 @@ final class TransactionLine: Sendable {
             let others = Array(state.waiting.prefix(Self.batchLimit - 1))
             state.waiting.removeFirst(others.count)
             state.keys = Set(([own] + others.map(\.member)).flatMap(\.requested.reads))
-            state.end = .now + Self.memory
+            state.end = .current + Self.memory
             return others
         }
     }

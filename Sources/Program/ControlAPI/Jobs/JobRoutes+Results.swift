@@ -2,13 +2,13 @@ import APIClient
 import ClusterService
 import CoreTypes
 import Environment
+import EventLoops
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 import JobExecution
 import JobManagement
 import JobsCore
-import NIOPosix
 import ProgramRuntime
 
 extension JobRoutes {
@@ -72,7 +72,7 @@ extension JobRoutes {
             from: place
         )
         if case .page(let page) = results { return page }
-        return try await NIOThreadPool.singleton.runIfActive {
+        return try await BlockingThreads.shared.runIfActive {
             let own = JobOutput(directory: output)
             guard !isStream, !own.holds(bytes: byteCount) else { return try own.page(from: place) }
             let name = JobName.text(of: job.id)

@@ -5,13 +5,13 @@ import CoreTypes
 import Credentials
 import DataService
 import Environment
+import EventLoops
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 internal import JobManagement
 import JobsCore
 import NIOCore
-import NIOPosix
 import NodeRuntime
 import Platform
 import ProgramRuntime
@@ -130,7 +130,7 @@ struct JobRoutes {
         let (startups, health) = await (client.startups(of: jobs), reported)
         let ofViews = try await self.viewWarnings(of: jobs)
         // Encoding many jobs takes long enough to delay other requests.
-        return try await NIOThreadPool.singleton.runIfActive {
+        return try await BlockingThreads.shared.runIfActive {
             let texts = try jobs.map {
                 try Self.text($0, starting: startups[$0.id], health: health[$0.id], ofView: ofViews[$0.id] ?? [])
             }
@@ -141,7 +141,7 @@ struct JobRoutes {
     private func viewWarnings(of jobs: [JobCatalog.Job]) async throws -> [UInt64: [HealthWarning]] {
         guard jobs.contains(where: \.program.isView) else { return [:] }
         let services = self.services
-        return try await NIOThreadPool.singleton.runIfActive { services.viewWarnings(of: jobs) }
+        return try await BlockingThreads.shared.runIfActive { services.viewWarnings(of: jobs) }
     }
 
     private func submit(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
@@ -221,11 +221,11 @@ struct JobRoutes {
         program.source = try await self.reviews.pinnedSource(of: program, for: context.caller.grant)
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
-        let start = ContinuousClock.now
+        let start = ContinuousClock.Instant.current
         var found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         if program.isSQL {
-            let hasTimedOut = ContinuousClock.now - start >= ProgramReviews.evaluationLimit
+            let hasTimedOut = ContinuousClock.Instant.current - start >= ProgramReviews.evaluationLimit
             try await self.checkAccepts(queries: body, isStream: found.definesStream, hasTimedOut: hasTimedOut)
             program.isStreamingSQL = found.definesStream
         }
@@ -346,7 +346,7 @@ struct JobRoutes {
     /// Throws if the path does not exist on this node, because a savepoint must be accessible from all nodes.
     private static func savepoint(at path: String) throws -> String {
         try Problem.checkIsPath(path)
-        guard FileManager.default.fileExists(atPath: path) else {
+        guard LocalDisk().exists(path) else {
             throw Problem(
                 .conflict,
                 "cannot start from '\(path)': the directory does not exist on this node; put it where all nodes can "

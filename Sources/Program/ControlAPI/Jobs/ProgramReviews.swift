@@ -1,9 +1,9 @@
 import DataService
+import EventLoops
 import HTTPTypes
 internal import JobManagement
 import JobsCore
 import Locks
-import NIOPosix
 internal import NodeRuntime
 import Platform
 import ProgramRuntime
@@ -19,7 +19,7 @@ final class ProgramReviews: Sendable {
 
     /// The thread pool, which is shared by all nodes in this process and never shut down.
     private static let threads = {
-        let threads = NIOThreadPool(numberOfThreads: 4)
+        let threads = BlockingThreads(count: 4)
         threads.start()
         return threads
     }()

@@ -32,12 +32,12 @@ final class StreamFeed: Sendable {
     func serve(_ program: Program, in context: ProgramContext) {
         var running: [UInt64: RunningJob] = [:]
         var lastNumber: UInt64 = 0
-        var readAt = ContinuousClock.now
+        var readAt = ContinuousClock.Instant.current
         while !context.wasCancelled {
             let requests = self.requests.withLock { exchange(&$0, with: []) }
-            if !requests.isEmpty || readAt.duration(to: .now) >= Self.ledgerInterval {
+            if !requests.isEmpty || readAt.duration(to: .current) >= Self.ledgerInterval {
                 _ = try? context.options.streaming.batches?.readCatalog()
-                readAt = .now
+                readAt = .current
             }
             for request in requests {
                 // Requests arrive in order, and a cancellation may arrive after its stream has ended.

@@ -1,6 +1,7 @@
 internal import CatalogCore
 internal import Columns
 internal import Locks
+internal import Platform
 internal import QueryExecution
 internal import SQLBinder
 internal import SQLServer
@@ -45,7 +46,7 @@ final class CallRun: Sendable {
     }
 
     var isAbandoned: Bool { self.state.withLock { $0.isAbandoned } }
-    var isOverdue: Bool { self.state.withLock { $0.deadline }.map { $0 <= .now } ?? false }
+    var isOverdue: Bool { self.state.withLock { $0.deadline }.map { $0 <= .current } ?? false }
 
     /// Cancels the request because its client has gone.
     ///
@@ -70,7 +71,7 @@ final class CallRun: Sendable {
         self.admission.add(self.client)
         defer { self.admission.remove(self.client) }
         self.state.withLock { state in
-            state.deadline = request.timeout.map { .now + .milliseconds($0) }
+            state.deadline = request.timeout.map { .current + .milliseconds($0) }
             if let type = Self.contentTypes[request.format ?? .json] { state.reply.contentType = type }
         }
         defer { self.state.withLock { $0.reply.notices += session.notices.take() } }

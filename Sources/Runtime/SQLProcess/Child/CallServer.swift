@@ -11,7 +11,7 @@ internal import WireFormat
 final class CallServer: Sendable {
     private struct Session {
         let session: CallSession
-        var usedAt = ContinuousClock.now
+        var usedAt = ContinuousClock.Instant.current
         var running: CallRun?
     }
 
@@ -72,14 +72,14 @@ final class CallServer: Sendable {
         self.state.withLock { state in
             state.counts = (state.counts.all + 1, state.counts.failed + (problem == nil ? 0 : 1))
             state.running[call.number] = nil
-            if isPartial, !run.isAbandoned { state.unread[call.number] = (run.body, .now) }
+            if isPartial, !run.isAbandoned { state.unread[call.number] = (run.body, .current) }
         }
         return reply.encoded(with: part)
     }
 
     func read(_ position: BodyPosition) -> [UInt8] {
         let body = self.state.withLock { state in
-            state.unread[position.call]?.usedAt = .now
+            state.unread[position.call]?.usedAt = .current
             return state.unread[position.call]?.body
         }
         return body?.part(from: position.offset) ?? []
@@ -92,7 +92,7 @@ final class CallServer: Sendable {
 
     /// Cancels the requests whose timeout has passed, and frees idle sessions and responses.
     func expire() {
-        let now = ContinuousClock.now
+        let now = ContinuousClock.Instant.current
         let runs = self.state.withLock { state in
             state.unread = state.unread.filter { now - $1.usedAt < Self.responseIdleLimit }
             state.sessions = state.sessions.filter { $1.running != nil || now - $1.usedAt < Self.sessionIdleLimit }

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import ObjectStorage
+internal import Platform
 
 /// A reader of followed objects, which reads them one at a time in the order of their discovery.
 final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
@@ -40,7 +41,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private var confirmedAt: Duration?
 
     /// The origin of the reader's times, which as instants would make each access to a split several times slower.
-    private let start = ContinuousClock.now
+    private let start = ContinuousClock.Instant.current
 
     init(_ source: FollowedObjects, wake: @escaping @Sendable () -> Void) {
         self.source = source
@@ -68,7 +69,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
                     bookmark: bookmark,
                     names: names,
                     position: split.position,
-                    finishedAt: isDone ? .now - self.start : nil
+                    finishedAt: isDone ? .current - self.start : nil
                 )
             )
         }
@@ -88,7 +89,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd)
             if block.count > 0 { self.splits[index].position = block[block.count - 1].position + 1 }
             if self.isAtEnd, block.count == 0 || !self.cutter.hasRest {
-                self.splits[index].finishedAt = .now - self.start
+                self.splits[index].finishedAt = .current - self.start
                 if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
                 self.current.take()?.reader?.close()
             } else if block.count == 0, self.unread.isEmpty {
@@ -190,7 +191,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     func confirmEnds() -> Int64? {
         self.confirmedAt = self.source.confirmation().map { $0 - self.start }
-        return self.confirmedAt.map { Int64((.now - self.start - $0) / .milliseconds(1)) }
+        return self.confirmedAt.map { Int64((.current - self.start - $0) / .milliseconds(1)) }
     }
 
     func gap(of split: Int) -> Int64 { 0 }

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import Locks
 internal import ObjectStorage
+internal import Platform
 
 /// The source for `distributed-files` with `:follow true` in a bucket, where each version of an object is a split.
 ///
@@ -94,7 +95,7 @@ final class FollowedObjects: StreamSource, CapableSource {
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.discover(skips: false) }
 
     private func discover(skips: Bool) throws(ConnectorError) -> [StreamSplit] {
-        let start = ContinuousClock.now
+        let start = ContinuousClock.Instant.current
         var notes: [String] = []
         defer { self.warn(notes) }
         let files: [FileFinder.File]
@@ -171,7 +172,7 @@ final class FollowedObjects: StreamSource, CapableSource {
     private func probe(_ state: inout State) {
         if let (start, pages) = state.probes {
             let results = pages.compactMap(\.result)
-            guard results.count == pages.count, .now - start >= .milliseconds(Self.intervalMilliseconds.lowerBound)
+            guard results.count == pages.count, .current - start >= .milliseconds(Self.intervalMilliseconds.lowerBound)
             else { return }
             state.confirm(start)
             for case .failure(let error) in results { state.failure = error.message }
@@ -180,7 +181,7 @@ final class FollowedObjects: StreamSource, CapableSource {
             let prefix = url.with(key: KeyPattern(url.key, isRecursive: nil).prefix).folderPrefix + "_weir-probe"
             return try? self.input.stores.store(for: url).list(prefix: prefix, isRecursive: false, after: nil)
         }
-        state.probes = (.now, pages)
+        state.probes = (.current, pages)
     }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) -> any StreamReader {

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 private import Locks
 internal import ObjectStorage
+internal import Platform
 
 /// The streaming `distributed-path` sink for a folder in a bucket.
 ///
@@ -343,8 +344,8 @@ final class BucketStreamSink: StreamSink, CapableSink {
     }
 
     func probe(within timeout: Duration) throws(ConnectorError) {
-        let end = ContinuousClock.now + timeout
-        do { _ = try self.folder.store.head(self.folder.prefix + BucketOwner.name).wait { .now > end } } catch {
+        let end = ContinuousClock.Instant.current + timeout
+        do { _ = try self.folder.store.head(self.folder.prefix + BucketOwner.name).wait { .current > end } } catch {
             guard error.objectFailure == .cancelled else { throw error }
             throw ConnectorError(.external, retry: .after(.zero), self.folder.store.problem ?? "it does not respond")
         }

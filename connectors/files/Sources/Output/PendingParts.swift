@@ -2,6 +2,7 @@ internal import ConnectorKit
 private import Glibc
 private import Locks
 internal import PathCalls
+internal import Platform
 
 /// The committed part files of a stream with `:roll-after`, which are hidden until they are merged into larger files.
 ///
@@ -202,12 +203,12 @@ final class RollSchedule: Sendable {
     /// Whether the parts are old or large enough to be merged.
     var isDue: Bool {
         guard let added = self.added.withLock({ $0 }) else { return false }
-        return added.since.duration(to: .now) >= self.age || added.bytes >= Self.bytesLimit
+        return added.since.duration(to: .current) >= self.age || added.bytes >= Self.bytesLimit
             || added.count >= Self.countLimit
     }
 
     func add(bytes: Int64) {
-        self.added.withLock { $0 = ($0?.since ?? .now, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + bytes) }
+        self.added.withLock { $0 = ($0?.since ?? .current, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + bytes) }
     }
 
     func reset() { self.added.withLock { $0 = nil } }

@@ -80,7 +80,7 @@ final class SocketThreads: Sendable {
     }
 
     private struct State {
-        var open: [ObjectIdentifier: Reader] = [:]
+        var open: [Reader] = []
         var isClosed = false
     }
 
@@ -114,7 +114,7 @@ final class SocketThreads: Sendable {
         let reader = Reader(socket)
         let isTaken = self.state.withLock { state in
             guard !state.isClosed, state.open.count < Self.limit else { return false }
-            state.open[ObjectIdentifier(reader)] = reader
+            state.open.append(reader)
             return true
         }
         guard isTaken else {
@@ -141,14 +141,14 @@ final class SocketThreads: Sendable {
 
     private func remove(_ reader: Reader) {
         reader.socket.close()
-        self.state.withLock { $0.open[ObjectIdentifier(reader)] = nil }
+        self.state.withLock { $0.open.removeAll { $0 === reader } }
     }
 
     /// Closes all connections and waits for their threads.
     func close() {
         let open = self.state.withLock { state in
             state.isClosed = true
-            return state.open.values.map { $0 }
+            return state.open
         }
         for reader in open { reader.socket.close() }
         for reader in open { reader.thread.withLock { $0 = nil } }

@@ -1,4 +1,5 @@
 internal import Environment
+internal import EventLoops
 internal import Glibc
 internal import NIOCore
 internal import Platform
@@ -28,6 +29,10 @@ final class SocketHandOver: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.finish(.failure(error), context) }
 
     private func takeSocket(_ context: ChannelHandlerContext) {
+        let peer = context.remoteAddress.map { "\($0)" } ?? "an unknown peer"
+        if let socket = Loops.simulated?.takeSocket(of: context.channel) {
+            return self.finish(.success(StreamSocket(socket, peer: peer)), context)
+        }
         let copy = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }
@@ -35,7 +40,6 @@ final class SocketHandOver: ChannelInboundHandler {
             let error = EnvironmentError.system("take over a connection from the transport", code: EMFILE)
             return self.finish(.failure(error), context)
         }
-        let peer = context.remoteAddress.map { "\($0)" } ?? "an unknown peer"
         self.finish(.success(StreamSocket(adopting: copy, peer: peer)), context)
     }
 

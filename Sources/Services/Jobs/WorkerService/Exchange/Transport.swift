@@ -1,8 +1,7 @@
-internal import JobsCore
 internal import Environment
-internal import Glibc
+internal import EventLoops
+internal import JobsCore
 internal import NIOCore
-internal import NIOPosix
 internal import Platform
 internal import SecureChannels
 
@@ -27,7 +26,7 @@ package struct WorkerAddress: Hashable, Sendable {
 ///
 /// Call ``close()`` last, and not from the transport's own thread.
 final class Transport: Sendable {
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group = Loops.makeGroup()
     private let security: NodeTLS?
     private let sockets = SocketThreads()
 
@@ -38,24 +37,11 @@ final class Transport: Sendable {
         self.security = security
     }
 
-    /// The number of bytes read from a socket at a time.
-    private static let readBytes = 256 << 10
-
-    /// The timeout after which a connection is dropped if the remote machine does not acknowledge data.
+    /// The options of all connections.
     ///
-    /// It also applies to a suspended process once its buffers are full.
-    private static let silenceSeconds = 60
-
-    /// The socket options of all connections.
-    ///
-    /// They make a connection fail if the remote machine disappears, even while the connection is idle.
-    private static let options: [(ChannelOptions.Types.SocketOption, Int)] = [
-        (.tcpOption(.tcp_nodelay), 1),
-        (.socketOption(.so_keepalive), 1),
-        (.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPIDLE)), silenceSeconds / 3),
-        (.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPINTVL)), silenceSeconds / 3),
-        (.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), 1_000 * silenceSeconds),
-    ]
+    /// They make a connection fail if the remote machine disappears, even while the connection is idle. The timeout also
+    /// applies to a suspended process once its buffers are full.
+    private static let options = TCPOptions(silenceSeconds: 60, keepsAlive: true, readBytes: 256 << 10)
 
     /// Sets up a control message connection.
     private func build(
@@ -89,14 +75,9 @@ final class Transport: Sendable {
         port: Int,
         prepare: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) throws(EnvironmentError) -> Int {
-        var bootstrap = ServerBootstrap(group: self.group)
-            .serverChannelOption(.backlog, value: 256)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .childChannelInitializer(prepare)
-            .childChannelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Self.readBytes))
-        for (option, value) in Self.options { bootstrap = bootstrap.childChannelOption(option, value: value) }
         do {
-            let channel = try bootstrap.bind(host: host, port: port).wait()
+            let channel = try Self.options.listen(on: host, port: port, loop: self.group.next(), prepare: prepare)
+                .waitForResult()
             return channel.localAddress?.port ?? port
         } catch {
             throw EnvironmentError("listen on \(host):\(port)", reason: .other(code: 0), detail: "\(error)")
@@ -115,11 +96,9 @@ final class Transport: Sendable {
         fail: @escaping @Sendable (any Error) -> Void,
         prepare: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) {
-        var bootstrap = ClientBootstrap(group: self.group)
-            .channelInitializer(prepare)
-            .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: Self.readBytes))
-        for (option, value) in Self.options { bootstrap = bootstrap.channelOption(option, value: value) }
-        bootstrap.connect(host: address.host, port: address.port).whenFailure(fail)
+        Self.options.connect(to: address.host, port: address.port, on: self.group.next(), prepare: prepare).whenFailure(
+            fail
+        )
     }
 
     // MARK: Batches
@@ -178,7 +157,6 @@ final class Transport: Sendable {
     /// Closes all connections and stops the threads.
     func close() {
         self.sockets.close()
-        // Shutting down fails only if the group has already been shut down.
-        try? self.group.syncShutdownGracefully()
+        self.group.shutDownAndWait()
     }
 }

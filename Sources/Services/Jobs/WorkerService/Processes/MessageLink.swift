@@ -1,3 +1,4 @@
+internal import EventLoops
 internal import NIOCore
 internal import WireFormat
 
@@ -34,7 +35,7 @@ final class MessageLink: Sendable {
     func sendAndWait(_ bytes: [UInt8]) -> Bool {
         let promise = self.channel.eventLoop.makePromise(of: Void.self)
         self.send(all: [bytes], promise)
-        return (try? promise.futureResult.wait()) != nil
+        return (try? promise.futureResult.waitForResult()) != nil
     }
 
     func close() { self.channel.close(promise: nil) }

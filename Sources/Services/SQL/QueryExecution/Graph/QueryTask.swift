@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import JobsCore
+internal import Platform
 internal import QueryEngine
 internal import QueryPlan
 internal import WireFormat
@@ -188,8 +189,8 @@ final class QueryTask: StageTask {
 
     /// Runs part of the task, measuring its duration and converting any error.
     private func work<Value>(_ body: () throws(QueryError) -> Value) throws(JobFailure) -> Value {
-        let start = ContinuousClock.now
-        defer { self.busy += ContinuousClock.now - start }
+        let start = ContinuousClock.Instant.current
+        defer { self.busy += ContinuousClock.Instant.current - start }
         let isCancelled = self.context.isCancelled
         do { return try Interruption.observe(isCancelled, body) } catch {
             throw self.job.failure(isCancelled() ? .cancelled : error)

@@ -27,7 +27,7 @@ struct CursorOpener: StatementComponent {
         try self.session.checkDryRun(allows: syntax)
         guard syntax.isQuery else { return try self.perform(statement, syntax, values) }
         var draft: JobDraft
-        if let latest, latest.statement === statement, .now < latest.expiry {
+        if let latest, latest.statement === statement, .current < latest.expiry {
             draft = latest.draft
         } else {
             draft = try describer.bindQuery(

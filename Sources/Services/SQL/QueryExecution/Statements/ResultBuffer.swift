@@ -90,7 +90,9 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
                 return try self.offer(builder.batch, byteCount: builder.byteCount)
             }
             guard let wait else { return self.hasRows.signal() }
-            waited = ContinuousClock().measure { self.hasRoom.wait(milliseconds: Int64(wait / .milliseconds(1)) + 1) }
+            let start = ContinuousClock.Instant.current
+            self.hasRoom.wait(milliseconds: Int64(wait / .milliseconds(1)) + 1)
+            waited = .current - start
         }
     }
 
@@ -139,11 +141,11 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
     }
 
     func next(waitingMilliseconds: Int) throws(QueryError) -> CursorStep {
-        let deadline = ContinuousClock.now + .milliseconds(waitingMilliseconds)
+        let deadline = ContinuousClock.Instant.current + .milliseconds(waitingMilliseconds)
         while true {
             let step = try self.locked(self.take)
             self.hasRoom.signal()
-            guard case .pending = step, case let rest = deadline - .now, rest > .zero else { return step }
+            guard case .pending = step, case let rest = deadline - .current, rest > .zero else { return step }
             self.hasRows.wait(milliseconds: Int64(rest / .milliseconds(1)) + 1)
         }
     }

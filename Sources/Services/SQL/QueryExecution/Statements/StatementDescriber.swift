@@ -1,6 +1,7 @@
 internal import Columns
 internal import Expressions
 internal import FluentSyntax
+internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
@@ -131,7 +132,7 @@ struct StatementDescriber: StatementComponent {
                 statement.controlsClients = tables.allSatisfy { $0.summary == "pg_stat_activity" }
                 // A kept binding would hold a view's snapshot in memory for as long as the session is idle.
                 if values.isEmpty, !tables.contains(where: { $0 is any KeyedTable }) {
-                    self.session.statements.latest = (statement, draft, .now + Self.bindingLifetime)
+                    self.session.statements.latest = (statement, draft, .current + Self.bindingLifetime)
                 }
                 if draft.inputs.isEmpty, self.binder.resolver.scope?.tables.isEmpty != false,
                     draft.members[0].record.results.isEmpty,

@@ -34,7 +34,7 @@ final class ViewFollower: Sendable {
 
     /// The node's count of changes, which is nil while a request for it is outstanding.
     private let changeCount = Mutex<[UInt8]?>([])
-    private let waiters = Mutex<[ObjectIdentifier: Wakeup]>([:])
+    private let waiters = Mutex<[Wakeup]>([])
     private let wakeup = Wakeup()
     private let loaders = (0..<4).map { _ in Wakeup() }
 
@@ -67,8 +67,8 @@ final class ViewFollower: Sendable {
         until check: () throws(QueryError) -> Value?
     ) throws(QueryError) -> Value {
         let wakeup = Wakeup()
-        self.waiters.withLock { $0[ObjectIdentifier(wakeup)] = wakeup }
-        defer { self.waiters.withLock { $0[ObjectIdentifier(wakeup)] = nil } }
+        self.waiters.withLock { $0.append(wakeup) }
+        defer { self.waiters.withLock { $0.removeAll { $0 === wakeup } } }
         while true {
             if let value = try check() { return value }
             if cancellation.isCancelled { throw .cancelled }
@@ -96,7 +96,7 @@ final class ViewFollower: Sendable {
         }
     }
 
-    private func notifyWaiters() { for wakeup in self.waiters.withLock({ $0 }).values { wakeup.signal() } }
+    private func notifyWaiters() { for wakeup in self.waiters.withLock({ $0 }) { wakeup.signal() } }
 
     // MARK: Rounds
 

@@ -67,9 +67,11 @@ struct PlannedView {
     /// Describes, for each source, the input that an earlier job has read and that a new job would not find.
     func losses(since old: ViewInput, _ cancellation: QueryCancellation) -> [String: String] {
         guard let sources = try? self.stream?.sources() else { return [:] }
-        let (now, end) = (SystemWallClock().millisecondsSince1970, ContinuousClock.now + Self.listingTimeout)
+        let (now, end) = (
+            SystemWallClock().millisecondsSince1970, ContinuousClock.Instant.current + Self.listingTimeout
+        )
         var losses: [String: String] = [:]
-        ConnectorCaller(isCancelled: { .now > end || cancellation.isCancelled }).run {
+        ConnectorCaller(isCancelled: { .current > end || cancellation.isCancelled }).run {
             for part in sources.parts where part.source.capabilities.transactions == nil {
                 guard let splits = try? (part.source as? any StreamSource)?.discoverSplits() else { continue }
                 var input = ViewInput(entries: [:])
