@@ -15,6 +15,7 @@ import NIOCore
 import NodeRuntime
 import Platform
 import ProgramRuntime
+internal import SimulationSwitch
 import Telemetry
 
 /// The routes for the cluster's jobs.
@@ -387,7 +388,8 @@ struct JobRoutes {
         var job = try await self.job(id, waiting: milliseconds)
         let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
         // The reason for a restart may have been logged after the first read.
-        if progress?.startup != nil, let newer = try? await self.job(id), !newer.state.isTerminal { job = newer }
+        let readsAgain = progress?.startup != nil && !RestoredFault.restartWithoutReason.isActive
+        if readsAgain, let newer = try? await self.job(id), !newer.state.isTerminal { job = newer }
         let ofView = try await self.viewWarnings(of: [job])[job.id] ?? []
         return Self.response(try Self.text(job, progress, starting: progress?.startup, ofView: ofView))
     }

@@ -3,6 +3,7 @@ internal import Environment
 internal import JobsCore
 internal import Locks
 internal import Platform
+internal import SimulationSwitch
 
 /// A call to an external system that runs on its own thread, so that a stream's control thread never blocks on it.
 final class BackgroundCall<Value: Sendable>: Sendable {
@@ -66,6 +67,7 @@ extension StreamJob {
         var hasWarned = false
         while true {
             do { return try body() } catch {
+                if RestoredFault.outageCountsAsFailure.isActive { throw error }
                 guard error.isOutage, isStarting(), self.options.waitsForOutages() else { throw error }
                 let reason = "it is waiting for \(place): \(error.message)"
                 self.state.withLock { $0.startWait = reason }

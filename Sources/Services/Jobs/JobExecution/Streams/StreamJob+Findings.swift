@@ -5,6 +5,7 @@ internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
 internal import Locks
+internal import SimulationSwitch
 internal import Storage
 internal import WorkerService
 
@@ -55,7 +56,7 @@ extension StreamJob {
     /// Restores what earlier runs have found out about the records, unless the program has been edited.
     func restoreMismatches(from manifest: CheckpointManifest) {
         guard let check = manifest.recordCheck, check.program == self.programHash else { return }
-        self.hasSeenFields.store(check.hasSeenFields, ordering: .relaxed)
+        self.hasSeenFields.store(check.hasSeenFields && !RestoredFault.seenFieldsForgotten.isActive, ordering: .relaxed)
         self.state.withLock { $0.restoredMismatches = manifest.warnings.filter { $0.kind == .mismatch } }
     }
 

@@ -5,6 +5,7 @@ internal import JobPlan
 internal import JobsCore
 internal import Locks
 internal import Platform
+internal import SimulationSwitch
 internal import Storage
 internal import WorkerService
 
@@ -137,7 +138,7 @@ struct StreamRunner {
                 if state.failure == nil { state.phase = .running }
                 return state.failure
             }
-            if let failure { self.job.fail(failure) }
+            if let failure, !RestoredFault.workerLostDuringStart.isActive { self.job.fail(failure) }
             self.assign(splits)
             self.checkpointStartPositions()
         } catch {

@@ -1,6 +1,7 @@
 internal import FoundationEssentials
 internal import JobExecution
 internal import JobsCore
+internal import SimulationSwitch
 
 /// The outcome that a run reports to the job catalog when it ends.
 struct RunEnding: Sendable {
@@ -25,7 +26,7 @@ extension RunEnding {
         }
         let known = JobHealth(streams: streams.compactMap { StreamStatus(parsing: $0) }, now: 0)
         let losses = known.warnings.filter { [.lateRecords, .rejectedRecords].contains($0.kind) }
-        guard !losses.isEmpty else { return self }
+        guard !losses.isEmpty, !RestoredFault.lossesForgottenOnCancel.isActive else { return self }
         result.health = JobHealth(losses + (result.health?.warnings ?? [])).abridged(to: .max)
         guard let data = try? JSONEncoder().encode(result), data.count <= JobCatalog.detailBytesLimit else {
             return self

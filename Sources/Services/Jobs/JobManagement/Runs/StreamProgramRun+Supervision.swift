@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import JobExecution
 internal import JobsCore
 internal import Platform
+internal import SimulationSwitch
 
 extension StreamProgramRun {
     /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
@@ -33,7 +34,9 @@ extension ProgramRunner {
             board.run { self.files(of: job.program, isWanted: { !isCancelled() }) }
         }
         // Connectors wait longer if they have a caller, which would delay the error about a wrong address.
-        guard !job.checkpoints.isEmpty, job.handover == nil else { return find() }
+        guard !job.checkpoints.isEmpty, job.handover == nil, !RestoredFault.outageCountsAsFailure.isActive else {
+            return find()
+        }
         return ConnectorCaller(warn: waiting, isCancelled: isCancelled).run(find)
     }
 }

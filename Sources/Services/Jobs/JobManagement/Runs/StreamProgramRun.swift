@@ -5,6 +5,7 @@ internal import JobExecution
 internal import JobsCore
 internal import Locks
 internal import Platform
+internal import SimulationSwitch
 internal import Telemetry
 internal import WorkerService
 
@@ -288,7 +289,7 @@ final class StreamProgramRun: ManagedRun {
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
         self.state.withLock { state in
-            state.unloggedReason = reason
+            if !RestoredFault.restartWithoutReason.isActive { state.unloggedReason = reason }
             state.reports.noteRestart(isFailure: restart.isFailure)
         }
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")

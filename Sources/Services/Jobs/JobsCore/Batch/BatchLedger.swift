@@ -1,3 +1,5 @@
+internal import SimulationSwitch
+
 /// The batch jobs of a program that have started to commit or have finished, in any of its runs.
 ///
 /// The ledger is a set of lines that only grows, so copies can be merged in any order. See
@@ -29,7 +31,8 @@ package struct BatchLedger: Sendable {
 
         /// Returns whether the streams before the job have read input that its output does not reflect.
         package func isOutdated(by input: UpstreamInput) -> Bool {
-            input.isNew || input.total ?? 0 > self.upstream ?? .max
+            if RestoredFault.reportSkippedAfterInput.isActive { return input.isNew }
+            return input.isNew || input.total ?? 0 > self.upstream ?? .max
         }
 
         /// The entry as fields that are separated by tabs, each of which starts with a letter for its kind.

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import SimulationSwitch
 
 /// The pure decisions about which new jobs fit in the memory of the nodes.
 package struct MemoryAdmission: Sendable {
@@ -46,6 +47,7 @@ package struct MemoryAdmission: Sendable {
     /// `workers` is the number of its workers, and `holders` has the names of their jobs.
     package mutating func note(spareWorkers: Int?, workers: Int = 0, holders: Set<String> = [], of node: ReplicaID) {
         self.reports[node] = spareWorkers.map { Report(spareWorkers: $0, workers: workers, holders: holders) }
+        if RestoredFault.memoryOfferedTwice.isActive { self.reservations = [:] }
         for (job, var reservation) in self.reservations where holders.contains(JobName.text(of: job)) {
             if reservation.reporters.insert(node).inserted { reservation.workers -= 1 }
             self.reservations[job] = reservation.workers > 0 ? reservation : nil

@@ -1,4 +1,5 @@
 package import CoreTypes
+internal import SimulationSwitch
 
 /// A pure state machine that keeps a streaming program running on one node of a cluster and replicates its state to
 /// other nodes.
@@ -211,7 +212,7 @@ package struct StreamSupervisor: Sendable {
 
     private mutating func apply(_ notice: ProgramNotice) {
         switch notice {
-        case .outage: self.hasOutage = true
+        case .outage: self.hasOutage = !RestoredFault.outageCountsAsFailure.isActive
         case .position(let sum, let stream): self.positions[stream, default: (nil, sum)].published = sum
         case .waiting: break
         }

@@ -1,5 +1,6 @@
 internal import Counters
 internal import Engine
+internal import SimulationSwitch
 internal import Storage
 
 /// An external operator that may have output without having had input.
@@ -130,7 +131,7 @@ struct ExternalStage: StageOperator {
     mutating func startFlush(before checkpoint: Int64?) throws(EngineError) -> Bool {
         if let reachBarrier, let checkpoint, exchange(&self.lastBarrier, with: checkpoint) != checkpoint {
             reachBarrier(checkpoint)
-            self.needsFlush = true
+            if !RestoredFault.halfVisibleTransaction.isActive { self.needsFlush = true }
         }
         guard self.needsFlush else { return false }
         try self.operation.flush()

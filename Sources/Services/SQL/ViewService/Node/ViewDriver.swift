@@ -8,6 +8,7 @@ internal import JobManagement
 internal import JobsCore
 internal import Platform
 internal import QueryExecution
+internal import SimulationSwitch
 internal import Storage
 
 /// The shell of ``ViewReconciler``, which gathers its inputs and performs its steps.
@@ -110,6 +111,7 @@ final class ViewDriver {
             for generation in catalog.materializedViews.flatMap(\.liveGenerations) where generation.isStreaming {
                 // A capture outlives the statement that drops its secret.
                 var versions = self.versions[generation.id] ?? []
+                if RestoredFault.slotOutlivesSecret.isActive { versions.removeAll() }
                 let secrets = (versions.last?.secrets ?? [:]).merging(
                     catalog.secretParameters(for: Array(generation.script.utf8))
                 ) { $1 }

@@ -4,6 +4,7 @@ internal import Environment
 internal import JobsCore
 internal import Locks
 internal import Platform
+internal import SimulationSwitch
 internal import Storage
 internal import Telemetry
 internal import WorkerService
@@ -144,8 +145,10 @@ struct StreamDeliveries {
             guard let base = sink as? any ExactlyOnceSink, self.hasOutbox(of: name.rawValue, in: manifest) else {
                 continue
             }
+            if RestoredFault.pendingOutputDropped.isActive { return }
             _ = try self.addDelivery(to: base, name, nil, store: store, directory: directory)
         }
+        if RestoredFault.removedSinkLosesOutput.isActive { return }
         for name in Set(manifest.deliveries.map(\.sink)).subtracting(self.deliveries.map(\.sink.rawValue)).sorted() {
             guard (try? store.deliveredCheckpoint(of: name)) ?? 0 < manifest.number else { continue }
             try self.reportUnclaimedOutput(of: name, in: manifest)

@@ -7,6 +7,7 @@ internal import Locks
 internal import NIOCore
 internal import Platform
 internal import SecureChannels
+internal import SimulationSwitch
 
 /// The execution of a stream whose subtasks are distributed over this process and others.
 ///
@@ -152,7 +153,9 @@ package final class DistributedStream: StreamExecution {
         for place in others {
             let isLost = self.state.withLock { state in
                 // No event would ever end the subtasks of a worker whose loss has already been handled.
-                guard state.members[place]?.isLost == false else { return true }
+                guard state.members[place]?.isLost == false || RestoredFault.workerLostDuringStart.isActive else {
+                    return true
+                }
                 state.members[place]?.live = self.subtasks(at: place)
                 state.members[place]?.readiness = .begun
                 return false

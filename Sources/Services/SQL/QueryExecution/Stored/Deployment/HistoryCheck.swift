@@ -1,5 +1,6 @@
 internal import CatalogCore
 internal import Columns
+internal import SimulationSwitch
 internal import StreamFormats
 
 /// The search for input that the rows of a view include, and that a rebuild could no longer read.
@@ -38,6 +39,7 @@ struct HistoryCheck: StatementComponent {
         }) {
             return loss
         }
+        if RestoredFault.rebuildLosesHistory.isActive, new.generation.isStreaming { return nil }
         let earlier = base.ancestors(of: view).filter { $0.kind == .materializedView }
         let later = future.ancestors(of: StoredObject(view.kind, name: view.name, new.generation.definition))
         let added = later.filter { other in other.kind == .materializedView && !earlier.contains { $0.key == other.key }
