@@ -352,8 +352,8 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
             "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
-            "MemoryShare", "EventLoops", "Locks",
-        ] + nio
+            "MemoryShare", "EventLoops", "Locks", "SimulationSwitch",
+] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
@@ -377,8 +377,8 @@ let services: [Target] = [
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
             "StreamQuery", "TableKit", "Units",
-            "ObjectStorage", "Locks",
-        ]
+            "ObjectStorage", "Locks", "SimulationSwitch",
+]
     ),
     target(
         "Services/SQL/StreamingSQL",
@@ -404,8 +404,8 @@ let services: [Target] = [
         [
             "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
             "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
-            "StreamQuery", "ViewSnapshots", "WireFormat", "Locks",
-        ]
+            "StreamQuery", "ViewSnapshots", "WireFormat", "Locks", "SimulationSwitch",
+]
     ),
     target(
         "Services/Jobs/JobManagement",
@@ -413,8 +413,8 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare", "Locks",
-        ]
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare", "Locks", "SimulationSwitch",
+]
     ),
 ]
 
@@ -491,8 +491,8 @@ let programs: [Target] = [
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
             "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
             hummingbirdCore, "SQLProcess",
-            httpTypes, logging, http1, "CatalogCore", "QueryExecution", "EventLoops", "Locks",
-        ] + nio
+            httpTypes, logging, http1, "CatalogCore", "QueryExecution", "EventLoops", "Locks", "SimulationSwitch",
+] + nio
     ),
     target(
         "Program/ConnectorCatalog",
@@ -611,6 +611,7 @@ let testTargets: [Target] = [
         ["Simulation", "RaftCore", "Linearizability", "CoreTypes", "ClusterCore", "DataCore"]
     ),
     testTool("Simulate", ["Simulation", "RaftCore", "GossipCore", "Linearizability", "ClusterCore", "DataCore"]),
+    testKit("SimulatedKernel", ["CoreTypes", "Environment", "EventLoops", "Platform", "Simulation", heap, nioCore]),
     testTool("Exchange", ["WorkerService", "SecureChannels", "Platform"]),
     tests("WireFormatTests", ["WireFormat", "CoreTypes"]),
     testKit("ReferenceInterpreter", ["CoreTypes", "FluentSyntax", "RegularExpressions", "Engine"]),

@@ -13,21 +13,24 @@ package final class SimulatedDisk: Disk {
     /// Each sector of an unsynced write independently survives a power loss or is lost.
     package static let sectorBytes = 512
 
-    fileprivate struct File {
-        var content: [UInt8] = []
+    /// The contents of a file, and the part of them that survives a power loss.
+    package struct File {
+        package var content: [UInt8] = []
         var durable: [UInt8] = []
 
         /// The byte range in which the current contents (`content`) may differ from the durable contents (`durable`).
         var changed: Range<Int>?
 
-        mutating func write(_ bytes: [UInt8], at offset: Int) {
+        package init() {}
+
+        package mutating func write(_ bytes: [UInt8], at offset: Int) {
             let end = offset + bytes.count
             Self.copy(bytes[...], to: offset, of: &self.content)
             let known = self.changed ?? offset..<end
             self.changed = min(known.lowerBound, offset)..<max(known.upperBound, end)
         }
 
-        mutating func synchronize() {
+        package mutating func synchronize() {
             guard let changed = self.changed else { return }
             Self.copy(self.content[changed], to: changed.lowerBound, of: &self.durable)
             self.changed = nil
@@ -49,7 +52,7 @@ package final class SimulatedDisk: Disk {
             target += bytes.dropFirst(inside.count)
         }
 
-        mutating func losePower(_ random: inout SplitMix64) {
+        package mutating func losePower(_ random: inout SplitMix64) {
             if let changed = self.changed { self.keepPart(of: changed, &random) }
             self.content = self.durable
             self.changed = nil

@@ -1,0 +1,42 @@
+import Glibc
+import Platform
+
+/// The threads of one process that replace Swift's global executor.
+final class TaskThreads: @unchecked Sendable {
+    private let scheduler: Scheduler
+    private var jobs: [UnownedJob] = []
+    private var idle: [ScheduledThread] = []
+
+    private init(_ scheduler: Scheduler) { self.scheduler = scheduler }
+
+    /// Makes each task run in the simulated process that starts or resumes it.
+    static func install() {
+        typealias Hook = @convention(c) (_ job: UInt, _ original: UInt) -> Void
+        guard let hook = unsafe dlsym(nil, "swift_task_enqueueGlobal_hook") else {
+            preconditionFailure("this Swift runtime has no hook for its global executor")
+        }
+        unsafe hook.assumingMemoryBound(to: Hook.self).pointee = { job, _ in
+            guard let kernel = OperatingSystem.simulated as? Kernel else { return }
+            let threads = kernel.process.tasks ?? TaskThreads(kernel.scheduler)
+            kernel.process.tasks = threads
+            threads.add(unsafe unsafeBitCast(job, to: UnownedJob.self))
+        }
+    }
+
+    private func add(_ job: UnownedJob) {
+        self.jobs.append(job)
+        if let thread = self.idle.popLast() { return self.scheduler.wake(thread) }
+        _ = self.scheduler.start(name: "task", in: self.scheduler.current.process) {
+            // The runtime represents the global executor by two zero words.
+            let executor = unsafe unsafeBitCast((0, 0), to: UnownedSerialExecutor.self)
+            while true {
+                while !self.jobs.isEmpty {
+                    let job = self.jobs.removeFirst()
+                    unsafe job.runSynchronously(on: executor)
+                }
+                self.idle.append(self.scheduler.current)
+                self.scheduler.suspend(microseconds: nil)
+            }
+        }
+    }
+}
