@@ -28,13 +28,13 @@ package protocol ImmediateStore: ObjectStore {
 extension WriteCondition {
     package static let conflictReason = "another writer has created, changed or removed the object"
 
-    func holds(for version: ObjectVersion?) -> Bool {
+    package func holds(for version: ObjectVersion?) -> Bool {
         self == .always || self == (version.map { .matching(tag: $0.tag) } ?? .absent)
     }
 }
 
 extension ImmediateStore {
-    static var hiddenMark: String { ".weir-upload." }
+    package static var hiddenMark: String { ".weir-upload." }
 
     package var problem: String? { nil }
 
@@ -117,7 +117,7 @@ extension ImmediateStore {
     }
 
     /// Returns the size and the FNV-1a hash of a part.
-    private static func tag(ofPart bytes: [UInt8]) -> String {
+    package static func tag(ofPart bytes: [UInt8]) -> String {
         "\(bytes.count)-\(bytes.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 })"
     }
 

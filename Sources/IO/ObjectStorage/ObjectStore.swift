@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import Platform
 
 /// A flat collection of objects that are written whole, such as a bucket.
 ///
@@ -135,7 +136,7 @@ package struct ObjectUpload: Hashable, Sendable {
 
     /// Returns a new marker or ID.
     package static func randomText() -> String {
-        (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
+        (0..<2).map { _ in String(SystemEntropy().next(), radix: 36) }.joined()
     }
 
     /// A text from which ``init(token:)`` restores the upload, and which checkpoints store.

@@ -8,7 +8,6 @@ internal import Locks
 internal import ObjectStorage
 internal import Platform
 internal import PostgresConnector
-internal import RemoteStorage
 internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
@@ -43,7 +42,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
-        let stores = RemoteStores(context)
+        let stores = Self.makeStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats, stores: stores, defaults: defaults),

@@ -1,5 +1,5 @@
-private import Glibc
 internal import ObjectStorage
+private import Platform
 
 /// The names of part files in a bucket, each of which contains the run that wrote it and is therefore never reused.
 ///
@@ -9,11 +9,10 @@ enum BucketName {
 
     /// Returns a random name of a run, which starts with the time so that the files of a subtask sort by age.
     static func newRun(isStream: Bool = false) -> String {
-        var now = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &now)
-        let time = self.padded(now.tv_sec * 1_000 + now.tv_nsec / 1_000_000, to: 11, radix: 16)
-        let ending = isStream ? self.streamEnding : self.padded(.random(in: 1...0xFF), to: 2, radix: 16)
-        return "r" + time + self.padded(.random(in: 0...0xFF_FFFF), to: 6, radix: 16) + ending
+        let random = SystemEntropy().next()
+        let time = self.padded(Int(SystemWallClock().millisecondsSince1970), to: 11, radix: 16)
+        let ending = isStream ? self.streamEnding : self.padded(1 + Int(random % 0xFF), to: 2, radix: 16)
+        return "r" + time + self.padded(Int(random >> 40), to: 6, radix: 16) + ending
     }
 
     /// The last digits of a stream's run, which leaves no uncommitted objects that a listing would have to find.

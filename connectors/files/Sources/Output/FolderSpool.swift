@@ -1,5 +1,5 @@
 internal import ConnectorKit
-internal import PathCalls
+private import Environment
 private import Platform
 
 /// A file without a name, which disappears even if the process is killed.
@@ -7,33 +7,32 @@ private import Platform
 /// Isolation: one thread appends, and any thread may read afterwards.
 // SAFETY: the file is shared only after the last append.
 final class ScratchFile: @unchecked Sendable {
-    private let file: OpenFile
+    private let file: any Environment.DiskFile
     private(set) var byteCount = 0
 
     /// Creates the file in the given directory, or in `TMPDIR`.
     init(in directory: String? = nil) throws(ConnectorError) {
-        let path = FileFinder.join(
-            directory ?? LocalScratchSpace.standardDirectory,
-            ".weir-spool-" + BucketName.newRun()
-        )
-        do { self.file = try OpenFile(creatingPrivate: path) } catch { throw error.error("create '\(path)'") }
-        _ = PathCalls.unlink(path)
+        let directory = directory ?? LocalScratchSpace.standardDirectory
+        do { self.file = try LocalDisk().createUnnamedFile(in: directory) } catch { throw Self.failure(error) }
+    }
+
+    private static func failure(_ error: EnvironmentError) -> ConnectorError {
+        let isUsers = error.reason == .notFound || error.reason == .notPermitted
+        return ConnectorError(isUsers ? .user : .external, retry: .never, "\(error)", cause: error)
     }
 
     func append(_ bytes: [UInt8]) throws(ConnectorError) -> Range<Int> {
-        do {
-            try unsafe bytes.withUnsafeBufferPointer { bytes throws(SystemFailure) in
-                try unsafe self.file.write(UnsafeRawBufferPointer(bytes))
-            }
-        } catch {
-            throw error.error("write the temporary file '\(self.file.path)'")
-        }
+        do { try self.file.append(bytes) } catch { throw Self.failure(error) }
         self.byteCount += bytes.count
         return self.byteCount - bytes.count..<self.byteCount
     }
 
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) {
-        try unsafe self.file.fill(buffer, at: Int64(offset))
+        let count: Int
+        do { count = try unsafe self.file.read(at: Int64(offset), into: buffer) } catch { throw Self.failure(error) }
+        guard count == buffer.count else {
+            throw ConnectorError(.external, retry: .never, "a temporary file in '\(self.file.path)' is incomplete")
+        }
     }
 
     /// Passes each range to the writer in one call.
