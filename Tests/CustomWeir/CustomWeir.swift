@@ -1,14 +1,27 @@
 package import Columns
+import ConnectorCatalog
 import ConnectorKit
 import CoreTypes
 package import LogConnector
+import ModelConnectors
+import ObjectStorage
+import Platform
 package import TableKit
 import WeirTool
 
-/// Weir with two more connectors, for `test_connector_contract.py`.
+/// Weir with two more connectors and optionally the models, for `test_connector_contract.py`.
 @main
 struct CustomWeir {
-    static func main() { Weir.main(adding: [LogConnector(), TypedLogConnector()]) }
+    static func main() {
+        var connectors: [any ConnectorFactory] = [LogConnector(), TypedLogConnector()]
+        if let home = ProcessEnvironment.value("WEIR_MODELS") {
+            connectors.append(TopicConnector(ModelServer<Broker>(.directory(home))))
+            connectors.append(DatabaseConnector(ModelServer<Database>(.directory(home))))
+            let bucket = ModelServer<Bucket>(.directory(home))
+            ConnectorCatalog.substituteStores { BucketStores(bucket, $0) }
+        }
+        Weir.main(adding: connectors)
+    }
 }
 
 /// A connector that implements only `TableConnector`, and stores rows of `id` and `name` as lines.

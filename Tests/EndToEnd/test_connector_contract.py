@@ -3,10 +3,13 @@
 import collections
 import http.server
 import json
+import os
+import pathlib
 import subprocess
 import tempfile
 import threading
 import unittest
+import unittest.mock
 
 import broker
 import contract
@@ -168,6 +171,59 @@ class CustomTypedContract(contract.Contract):
         for output, text in 2 * list(jobs.items()):
             self.run_job(text, "stream", "--state", f"{output}-state", "--resume")
             self.assertEqual(self.output(output), contract.ROWS)
+
+
+class WithModels:
+    """Gives the processes of a contract a directory in which they share the state of the simulation's models."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.models = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, WEIR_MODELS=str(cls.models)))
+        super().setUpClass()
+
+    def model(self, system, field):
+        path = self.models / f"{system}.json"
+        return json.loads(path.read_text())[field] if path.exists() else {}
+
+
+@CUSTOM
+class CustomTopicModelContract(WithModels, contract.Contract):
+    sql_roles = KafkaContract.sql_roles
+    has_upserts = is_unbounded = has_schema = True
+
+    def options(self, name):
+        return {"topic": name, "connector": "model-topic", "from": "earliest"}
+
+    def call(self, name, role):
+        start = "" if role.endswith("sink") else ":until 'latest" if role == "batch source" else ":from 'earliest"
+        return f'(model-topic "{name}" :format \'json {start})'
+
+    def read(self, name, is_keyed=False):
+        pairs = []
+        for log in self.model("broker", "topics").get(name, []):
+            stable_end = min((offsets[0] for offsets in log["uncommitted"].values()), default=None)
+            pairs += [(bytes(entry.get("key", [])), bytes(entry.get("value", []))) for entry in log["entries"][:stable_end] if entry]
+        return contract.parsed(value for _, value in (dict(pairs).items() if is_keyed else pairs) if value)
+
+
+@CUSTOM
+class CustomBucketModelContract(WithModels, contract.Contract):
+    has_schema = True
+
+    def options(self, name):
+        return {"path": f"s3://lake/{name}", "format": "parquet"}
+
+    def call(self, name, role):
+        if role.endswith("sink"):
+            return f'(distributed-path "s3://lake/{name}" :format \'parquet {ParquetFileContract.columns})'
+        return f'(distributed-files "s3://lake/{name}" :format \'parquet)'
+
+    def committed(self, name):
+        # Without a commit, the folder has no visible file, which is an error.
+        statuses = (0,) if f"s3://lake/{name}/_SUCCESS" in self.model("bucket", "stored") else (0, 1, 2)
+        done = self.command("sql", self.declared(name) + "FROM t", "--format", "json", statuses=statuses)
+        return contract.parsed(done.stdout.splitlines())
 
 
 class ConnectorOptions(harness.WithDirectory):
