@@ -353,7 +353,7 @@ let services: [Target] = [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
             "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
             "MemoryShare", "EventLoops", "Locks", "SimulationSwitch",
-] + nio
+        ] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
@@ -378,7 +378,7 @@ let services: [Target] = [
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
             "StreamQuery", "TableKit", "Units",
             "ObjectStorage", "Locks", "SimulationSwitch",
-]
+        ]
     ),
     target(
         "Services/SQL/StreamingSQL",
@@ -405,7 +405,7 @@ let services: [Target] = [
             "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
             "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
             "StreamQuery", "ViewSnapshots", "WireFormat", "Locks", "SimulationSwitch",
-]
+        ]
     ),
     target(
         "Services/Jobs/JobManagement",
@@ -413,8 +413,9 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare", "Locks", "SimulationSwitch",
-]
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare", "Locks",
+            "SimulationSwitch",
+        ]
     ),
 ]
 
@@ -492,7 +493,7 @@ let programs: [Target] = [
             "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
             hummingbirdCore, "SQLProcess",
             httpTypes, logging, http1, "CatalogCore", "QueryExecution", "EventLoops", "Locks", "SimulationSwitch",
-] + nio
+        ] + nio
     ),
     target(
         "Program/ConnectorCatalog",
@@ -612,6 +613,14 @@ let testTargets: [Target] = [
     ),
     testTool("Simulate", ["Simulation", "RaftCore", "GossipCore", "Linearizability", "ClusterCore", "DataCore"]),
     testKit("SimulatedKernel", ["CoreTypes", "Environment", "EventLoops", "Platform", "Simulation", heap, nioCore]),
+    testKit(
+        "ModelConnectors",
+        [
+            "Columns", "ConnectorKit", "CoreTypes", "Environment", "Locks", "ObjectStorage", "Platform", "QueryPlan",
+            "TableKit", "Units",
+        ]
+    ),
+    testTool("SimulateLife", ["CommandLineTool", "ModelConnectors", "SimulatedKernel", arguments]),
     testTool("Exchange", ["WorkerService", "SecureChannels", "Platform"]),
     tests("WireFormatTests", ["WireFormat", "CoreTypes"]),
     testKit("ReferenceInterpreter", ["CoreTypes", "FluentSyntax", "RegularExpressions", "Engine"]),
@@ -788,7 +797,10 @@ let testTargets: [Target] = [
         packageAccess: false,
         swiftSettings: strict + [unoptimised]
     ),
-    testTool("CustomWeir", ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "TableKit", "WeirTool"]),
+    testTool(
+        "CustomWeir",
+        ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "ModelConnectors", "TableKit", "WeirTool"]
+    ),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
     tests(
         "ConnectorCatalogTests",

@@ -54,7 +54,8 @@ package final class Kernel: SimulatedSystem, @unchecked Sendable {
 
     // MARK: Processes
 
-    package func start(_ arguments: [String], on machine: Machine, parent: SimulatedProcess? = nil) -> SimulatedProcess {
+    package func start(_ arguments: [String], on machine: Machine, parent: SimulatedProcess? = nil) -> SimulatedProcess
+    {
         self.lastID += 1
         machine.hasPower = true
         let process = SimulatedProcess(id: self.lastID, on: machine, parent: parent, arguments: arguments)
@@ -136,7 +137,9 @@ package final class Kernel: SimulatedSystem, @unchecked Sendable {
         self.process.variables[name] = value.isEmpty ? nil : value
     }
 
-    package func anonymousBytes(of process: Int32) -> Int64 { self.processes.first { $0.id == process }?.memoryBytes ?? 0 }
+    package func anonymousBytes(of process: Int32) -> Int64 {
+        self.processes.first { $0.id == process }?.memoryBytes ?? 0
+    }
 
     package func makeSignal() -> any SimulatedSignal { Condition(self.scheduler) }
 

@@ -178,12 +178,16 @@ private final class OpenFile: DiskFile, @unchecked Sendable {
 
     var size: Int64 { Int64(self.inode.file.content.count) }
 
-    func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError) { try unsafe self.write(bytes, at: self.size) }
+    func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError) {
+        try unsafe self.write(bytes, at: self.size)
+    }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws(EnvironmentError) {
         let count = bytes.count
         guard count > 0 else { return }
-        if offset + Int64(count) > self.size { try self.disk.requireSpace(to: "write \(count) bytes to '\(self.path)'") }
+        if offset + Int64(count) > self.size {
+            try self.disk.requireSpace(to: "write \(count) bytes to '\(self.path)'")
+        }
         self.inode.file.write(unsafe Array(bytes), at: Int(offset))
     }
 

@@ -15,7 +15,8 @@ package final class Network: @unchecked Sendable {
     package internal(set) var machines: [Machine] = []
 
     /// The range of a message's travel time in microseconds.
-    package var latency = 100..<1_000
+    package var latency = Network.usualLatency
+    package static let usualLatency = 100..<1_000
     var childListeners: [String: ChildListener] = [:]
     var onSend: (SimulatedProcess) -> Void = { _ in }
     private var listeners: [[Int]: Listener] = [:]

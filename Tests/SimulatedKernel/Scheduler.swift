@@ -62,8 +62,6 @@ package final class Scheduler: @unchecked Sendable {
     private var threadCount = 0
     private var isChoosing = false
 
-    private static let stackBytes = 8 << 20
-
     /// Creates a scheduler in which the calling thread belongs to `process` and has the turn.
     init(seed: UInt64, in process: SimulatedProcess) {
         self.random = SplitMix64(seed: seed)
@@ -83,7 +81,9 @@ package final class Scheduler: @unchecked Sendable {
     /// Runs `action` later, between two turns; it must not wait.
     func after(microseconds delay: Int64, _ action: @escaping () -> Void) {
         self.timerCount += 1
-        self.timers.insert(Timer(time: self.now + min(max(delay, 0), .max / 4), number: self.timerCount, action: action))
+        self.timers.insert(
+            Timer(time: self.now + min(max(delay, 0), .max / 4), number: self.timerCount, action: action)
+        )
     }
 
     func start(name: String, in process: SimulatedProcess, _ body: @escaping () -> Void) -> @Sendable () -> Void {
@@ -91,15 +91,14 @@ package final class Scheduler: @unchecked Sendable {
         let thread = ScheduledThread(name: name, number: self.threadCount, process: process)
         let end = Condition(self)
         thread.body = body
-        let entry = Entry {
+        RealThread {
             thread.waitForTurn()
             thread.body?()
             // The captured objects may wait when they are released, so that needs the turn.
             _ = thread.body.take()
             end.isSet = true
             unsafe sem_post(self.chooseNext().turn)
-        }
-        entry.startThread(stackBytes: Self.stackBytes)
+        }.start()
         self.runnable.append(thread)
         return { if self.current !== thread { end.wait { end.isSet } } }
     }
@@ -127,7 +126,9 @@ package final class Scheduler: @unchecked Sendable {
         thread.waitForTurn()
     }
 
-    package func pause(microseconds range: Range<Int>) { self.suspend(microseconds: Int64(self.random.next(in: range))) }
+    package func pause(microseconds range: Range<Int>) {
+        self.suspend(microseconds: Int64(self.random.next(in: range)))
+    }
 
     package func pause(milliseconds: Int) { self.suspend(microseconds: Int64(milliseconds) * 1_000) }
 
@@ -147,7 +148,9 @@ package final class Scheduler: @unchecked Sendable {
         defer { self.isChoosing = false }
         while true {
             while self.runnable.isEmpty || self.timers.min?.time ?? .max <= self.now {
-                guard let timer = self.timers.popMin() else { preconditionFailure("all threads wait without a timeout") }
+                guard let timer = self.timers.popMin() else {
+                    preconditionFailure("all threads wait without a timeout")
+                }
                 self.now = max(self.now, timer.time)
                 timer.action()
             }
@@ -214,23 +217,26 @@ final class Condition: SimulatedSignal, @unchecked Sendable {
     }
 }
 
-/// The function of a new thread of the real operating system.
-package final class Entry {
+/// A thread of the real operating system.
+package final class RealThread {
+    private static let stackBytes = 8 << 20
     private let run: () -> Void
 
     package init(_ run: @escaping () -> Void) { self.run = run }
 
-    package func startThread(stackBytes: Int) {
+    package func start() {
         var attributes = pthread_attr_t()
         unsafe pthread_attr_init(&attributes)
         defer { unsafe pthread_attr_destroy(&attributes) }
-        unsafe pthread_attr_setstacksize(&attributes, stackBytes)
+        unsafe pthread_attr_setstacksize(&attributes, Self.stackBytes)
         var thread = pthread_t()
         let code = unsafe pthread_create(
             &thread,
             &attributes,
             { argument in
-                if let argument = unsafe argument { unsafe Unmanaged<Entry>.fromOpaque(argument).takeRetainedValue().run() }
+                if let argument = unsafe argument {
+                    unsafe Unmanaged<RealThread>.fromOpaque(argument).takeRetainedValue().run()
+                }
                 return nil
             },
             Unmanaged.passRetained(self).toOpaque()

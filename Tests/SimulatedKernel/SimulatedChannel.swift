@@ -25,7 +25,9 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         self.endpoint = endpoint
         self.closed = loop.makePromise()
         self.localAddress = try? SocketAddress(ipAddress: loop.process.machine.host, port: port)
-        self.remoteAddress = endpoint?.peer.flatMap { try? SocketAddress(ipAddress: $0.process.machine.host, port: port) }
+        self.remoteAddress = endpoint?.peer.flatMap {
+            try? SocketAddress(ipAddress: $0.process.machine.host, port: port)
+        }
         loop.channels.append(self)
     }
 
@@ -112,7 +114,9 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
 
     func register0(promise: EventLoopPromise<Void>?) { promise?.succeed() }
     func bind0(to: SocketAddress, promise: EventLoopPromise<Void>?) { promise?.fail(ChannelError.operationUnsupported) }
-    func connect0(to: SocketAddress, promise: EventLoopPromise<Void>?) { promise?.fail(ChannelError.operationUnsupported) }
+    func connect0(to: SocketAddress, promise: EventLoopPromise<Void>?) {
+        promise?.fail(ChannelError.operationUnsupported)
+    }
     func triggerUserOutboundEvent0(_ event: Any, promise: EventLoopPromise<Void>?) { promise?.succeed() }
     func read0() {}
     func channelRead0(_ data: NIOAny) {}

@@ -102,6 +102,8 @@ final class Child: SimulatedChild, @unchecked Sendable {
     func wait() -> ProcessEnd {
         self.process.change?.wait { !self.process.isRunning }
         if self.wasEndedHere { return .unneeded }
-        return .other(self.process.exitCode.map { "ended with exit code \($0)" } ?? "was terminated by signal 9 (Killed)")
+        return .other(
+            self.process.exitCode.map { "ended with exit code \($0)" } ?? "was terminated by signal 9 (Killed)"
+        )
     }
 }

@@ -46,8 +46,8 @@ package struct LocalDisk: Disk {
         return try self.newFile(path)
     }
 
-    private func newFile(_ path: String) throws(EnvironmentError) -> LocalFile {
-        let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o666)
+    private func newFile(_ path: String, mode: mode_t = 0o666) throws(EnvironmentError) -> LocalFile {
+        let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw .last("create '\(path)'") }
         return LocalFile(path: path, descriptor: descriptor)
     }
@@ -66,7 +66,7 @@ package struct LocalDisk: Disk {
             throw .last("create a temporary file in '\(directory)'")
         }
         let path = "\(directory)/.weir-spill-\(String(self.entropy.next(), radix: 36))"
-        let file = try self.newFile(path)
+        let file = try self.newFile(path, mode: 0o600)
         try self.remove(path)
         return file
     }

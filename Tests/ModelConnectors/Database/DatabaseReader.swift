@@ -1,5 +1,6 @@
 import Columns
 import ConnectorKit
+import CoreTypes
 import Environment
 import Locks
 import Platform

@@ -1,5 +1,5 @@
-private import Glibc
 import Platform
+import Synchronization
 
 /// A thread that calls a function periodically while other work runs.
 enum TickingThread {
@@ -11,25 +11,20 @@ enum TickingThread {
         tick: @escaping @Sendable () -> Void,
         body: () -> Outcome
     ) -> Outcome {
-        var ends: [Int32] = [-1, -1]
-        // If the pipe or thread cannot be created, run without ticks: missing progress output should not fail the run.
-        guard unsafe pipe(&ends) == 0 else { return body() }
-        let (reading, writing) = (ends[0], ends[1])
-        for descriptor in ends { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+        let end = Wakeup()
+        let hasEnded = Atomic(false)
+        // If the thread cannot be created, run without ticks: missing progress output should not fail the run.
         let thread = try? PinnedThreads(count: 1, name: "weir-progress", isPinned: false) { _ in
-            var request = pollfd(fd: reading, events: Int16(POLLIN), revents: 0)
             while true {
-                let count = unsafe poll(&request, 1, milliseconds)
-                if count > 0 { break }
-                // A signal also ends the poll, but an extra tick is harmless.
+                end.wait(milliseconds: Int64(milliseconds))
+                if hasEnded.load(ordering: .relaxed) { break }
                 tick()
             }
         }
         let outcome = body()
-        // Closing the pipe wakes the thread.
-        close(writing)
+        hasEnded.store(true, ordering: .relaxed)
+        end.signal()
         if let thread { thread.join() }
-        close(reading)
         return outcome
     }
 }

@@ -1,0 +1,138 @@
+import CoreTypes
+
+/// Something that happens to a pipeline.
+enum EventKind: String, CaseIterable {
+    // Faults, which may overlap with each other and with the operator's commands.
+    case killWorker, killAtStart, killAtFailpoint, freezeWorker, slowWorker, cutPower, fillDisk, outage, loseResponses
+    case killNode, stopNode, restartAll, freezeNode, isolateNode, breakLink, loseRoute, slowNetwork, damageBlob
+    case scarceMemory, killSQLProcess
+
+    // Changes in the external systems.
+    case addPartition, expireInput, addField, moveOutput, loseSlot
+
+    // Commands, which the operator runs one at a time.
+    case replace, rescale, stopAndResume, savepoint, editSource, editSink, refresh, rebuild, addView
+
+    // Experiments, which run alone on a healthy pipeline, and therefore have stricter expectations.
+    case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
+
+    // Experiments after which a pipeline does not continue.
+    case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
+}
+
+struct Event: CustomStringConvertible {
+    let number: Int
+    let kind: EventKind
+
+    /// The time since the first checkpoint in milliseconds, or nil for an experiment, which follows all other events.
+    let time: Int?
+
+    /// The seed of the event's own choices, which stay the same if other events are removed.
+    let seed: UInt64
+
+    var description: String { "\(self.number): \(self.kind) \(self.time.map { "at \($0) ms" } ?? "afterwards")" }
+}
+
+/// The pipeline and the events that a seed chooses.
+struct LifePlan: CustomStringConvertible {
+    enum Shape: String, CaseIterable { case local, job, chain, views }
+    enum Language: String { case fl, sql }
+    enum Operation { case copy, count, window }
+    enum Source { case topic, database }
+    enum Sink { case topic, bucket, map, view }
+
+    let shape: Shape
+    let language: Language
+    let operation: Operation
+    let source: Source
+    let sink: Sink
+    let workerCount: Int
+    let nodeCount: Int
+
+    /// The checkpoint interval or the freshness, or nil for the default.
+    let intervalMilliseconds: Int?
+
+    /// Whether the input starts with a malformed record, which the program skips.
+    let skipsErrors: Bool
+    let preemptionPerMille: Int
+    var events: [Event] = []
+
+    init(seed: UInt64, shape: Shape?) {
+        var random = SplitMix64(seed: seed)
+        let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
+        let shape = shape ?? chosen
+        self.shape = shape
+        self.language = shape == .views ? .sql : random.pick([.fl, .sql])
+        self.operation = shape == .views ? .count : shape == .chain ? .window : random.pick([.copy, .count, .window])
+        self.source = shape == .views && random.chance(percent: 60) ? .database : .topic
+        let isUpdating = self.language == .sql && self.operation == .count
+        let other: Sink = !isUpdating ? .bucket : shape == .job ? .map : .topic
+        self.sink = shape == .views ? .view : random.pick([.topic, .topic, other])
+        self.workerCount = random.pick([1, 1, 2, 2, 3, 4])
+        self.nodeCount = shape == .local ? 1 : random.pick([3, 3, 3, 4])
+        self.intervalMilliseconds = random.pick([500, 1_000, 1_000, 2_000, 2_000, nil])
+        self.skipsErrors = shape == .job && random.chance(percent: 30)
+        self.preemptionPerMille = random.pick([0, 2, 10])
+        self.chooseEvents(&random)
+    }
+
+    private mutating func chooseEvents(_ random: inout SplitMix64) {
+        // A seed that uses only some kinds reaches states that the other kinds would interrupt.
+        let kinds = Array(self.overlappingKinds.shuffled(using: &random).prefix(random.next(in: 4..<14)))
+        var time = 0
+        for number in 0..<random.next(in: 20..<25) {
+            time += random.next(in: 0..<random.pick([100, 2_000, 6_000]))
+            self.events.append(Event(number: number, kind: random.pick(kinds), time: time, seed: random.next()))
+        }
+        for kinds in [self.experiments, self.lastExperiments] where random.chance(percent: 40) {
+            self.events.append(
+                Event(number: self.events.count, kind: random.pick(kinds), time: nil, seed: random.next())
+            )
+        }
+    }
+
+    private var overlappingKinds: [EventKind] {
+        var kinds: [EventKind] = [
+            .killWorker, .killAtStart, .killAtFailpoint, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
+            .fillDisk, .outage, .loseResponses, .addField, .rescale,
+        ]
+        kinds += self.source == .topic ? [.addPartition] : [.loseSlot]
+        kinds +=
+            self.shape == .views ? [.refresh, .rebuild, .addView, .killSQLProcess] : [.expireInput, .stopAndResume]
+        if self.sink == .bucket { kinds.append(.moveOutput) }
+        if self.sink == .topic { kinds.append(.editSink) }
+        if self.operation != .window, self.shape != .views { kinds.append(.editSource) }
+        guard self.shape != .local else { return kinds }
+        if self.shape != .views { kinds.append(.savepoint) }
+        return kinds + [
+            .killNode, .stopNode, .restartAll, .freezeNode, .isolateNode, .breakLink, .loseRoute, .slowNetwork,
+            .damageBlob, .scarceMemory, .replace,
+        ]
+    }
+
+    private var experiments: [EventKind] {
+        switch self.shape {
+        case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink, .renameSink]
+        case .local: [.watchOutage, .runReports]
+        case .job, .chain: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
+        case .views: [.watchOutage, .restartInOutage]
+        }
+    }
+
+    private var lastExperiments: [EventKind] {
+        guard self.source == .topic else { return [.exchangeColumns] }
+        if self.skipsErrors { return [.cancelInRestart] }
+        let kinds: [EventKind] = [.badRecord, .expireUnread, .recreateInput]
+        return kinds + (self.shape == .views ? [.rebuildExpired] : self.sink == .topic ? [.recreateOutput] : [])
+    }
+
+    var description: String {
+        "\(self.shape) in \(self.language): \(self.operation) from a \(self.source) to a \(self.sink), "
+            + "workers \(self.workerCount), nodes \(self.nodeCount), "
+            + "interval \(self.intervalMilliseconds.map { "\($0) ms" } ?? "default")"
+    }
+}
+
+extension SplitMix64 {
+    mutating func pick<Value>(_ values: [Value]) -> Value { values[self.next(in: values.indices)] }
+}

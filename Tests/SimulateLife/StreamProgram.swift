@@ -1,0 +1,140 @@
+import CoreTypes
+import ModelConnectors
+import SimulatedKernel
+
+/// The text of a stream, which the operator edits, and the output that it has committed.
+final class StreamProgram {
+    let name: String
+    let operation: LifePlan.Operation
+    let sink: LifePlan.Sink
+    var inputs: [String]
+
+    /// The topics to which the versions of the program have written, newest last.
+    var outputs: [String]
+    var sinkName = "o"
+    var isExactlyOnce = true
+    var workerCount: Int
+    private let world: World
+    private var decoded: [[UInt8]: Row] = [:]
+
+    init(
+        _ name: String,
+        _ operation: LifePlan.Operation,
+        from input: String,
+        to output: String,
+        _ sink: LifePlan.Sink,
+        in world: World
+    ) {
+        self.name = name
+        self.operation = operation
+        self.sink = sink
+        self.inputs = [input]
+        self.outputs = [output]
+        self.workerCount = world.plan.workerCount
+        self.world = world
+        let count = world.kernel.scheduler.random.next(in: 1..<5)
+        world.broker.change { $0.create(output, partitions: count) }
+    }
+
+    var output: String { self.outputs[self.outputs.count - 1] }
+    var file: String { "\(self.name).\(self.world.plan.language)" }
+
+    /// Stores the program on a machine, and returns the arguments that `weir run` and `weir submit` share.
+    func install(on machine: Machine) -> [String] {
+        machine.disk[self.file] = Array((self.world.plan.language == .fl ? self.lisp : self.sql).utf8)
+        let interval = self.world.plan.intervalMilliseconds.map { ["--checkpoint-interval", "\($0)ms"] } ?? []
+        return [self.file, "--parallelism", "\(self.workerCount)"] + interval
+    }
+
+    /// Applies an edit, and does nothing for other events.
+    func edit(_ kind: EventKind, _ feed: Feed, _ random: inout SplitMix64) {
+        switch kind {
+        case .rescale: self.workerCount = random.next(in: 1..<5)
+        case .editSink where self.outputs[0] == "out": self.outputs.append("out\(self.outputs.count)")
+        case .editSource:
+            self.inputs.append("more\(self.inputs.count)-")
+            feed.addPartition(to: self.inputs[self.inputs.count - 1])
+        default: break
+        }
+    }
+
+    private var lisp: String {
+        let body =
+            switch self.operation {
+            case .copy: "(filter (lambda (e) (get e :id)))"
+            case .count:
+                """
+                (process :k (on-event (lambda (e)
+                  (let ((old (or state {:n 0 :s 0})))
+                    (let ((new {:k (get e :k) :n (+ (get old :n) 1) :s (+ (get old :s) (get e :id))}))
+                      (set-state new)
+                      (emit new))))))
+                """
+            case .window:
+                #"(window (tumbling-window "\#(Feed.windowSeconds) s") (group-by :k (aggregate :n (count) :s (sum :id))))"#
+            }
+        let sink =
+            self.sink == .bucket
+            ? #"(distributed-path "s3://lake/out" :format 'json)"#
+            : #"(model-topic "\#(self.output)" :format 'json :exactly-once \#(self.isExactlyOnce))"#
+        let topics = self.inputs.map { "\"\($0)\"" }.joined(separator: " ")
+        return """
+            (define-stream-processor \(self.name)
+              :source (model-topic \(topics) :format 'json \(self.world.plan.skipsErrors ? ":on-error 'skip" : ""))
+              :time :ts :sink \(sink)
+              \(body))
+            """
+    }
+
+    private var sql: String {
+        let (columns, query) =
+            switch self.operation {
+            case .copy: ("id BIGINT, k TEXT, ts BIGINT, v BIGINT", "SELECT id, k, ts, v FROM i")
+            case .count: ("k TEXT PRIMARY KEY, n BIGINT, s BIGINT", "SELECT k, count(*), sum(id) FROM i GROUP BY k")
+            case .window:
+                (
+                    #"k TEXT, "window-start" BIGINT, n BIGINT, s BIGINT"#,
+                    """
+                    SELECT k, epoch_ms(window_start), count(*), sum(id)
+                    FROM tumble(i, t, INTERVAL '\(Feed.windowSeconds)' SECOND) GROUP BY k, window_start, window_end
+                    """
+                )
+            }
+        let sink =
+            switch self.sink {
+            case .bucket: "path = 's3://lake/out', format = 'json'"
+            case .map: "connector = 'map', name = 'out'"
+            default:
+                "connector = 'model-topic', topic = '\(self.output)', format = 'json', exactly_once = \(self.isExactlyOnce)"
+            }
+        return """
+            CREATE TABLE i (id BIGINT, k TEXT, ts BIGINT, v BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t)
+              WITH (connector = 'model-topic', topic = '\(self.inputs.joined(separator: ";"))', format = 'json'
+                \(self.world.plan.skipsErrors ? ", on_error = 'skip'" : ""));
+            CREATE TABLE \(self.sinkName) (\(columns)) WITH (\(sink));
+            INSERT INTO \(self.sinkName) \(query);
+            """
+    }
+
+    /// The committed rows in topics and in the bucket.
+    var rows: [Row] {
+        let objects =
+            self.sink == .bucket
+            ? ["s3://lake/out/part-", "s3://archive/"].flatMap(self.world.bucket.current.objects) : []
+        let lines = objects.flatMap { $0.bytes.split(separator: UInt8(ascii: "\n")).map(Array.init) }
+        let messages = self.outputs.flatMap(self.world.broker.current.committed).joined().map { $0.value ?? [] }
+        return (lines + messages).map { bytes in
+            if let row = self.decoded[bytes] { return row }
+            guard let row = bytes.decoded(as: Row.self) else { self.world.violate("the output is JSON", bytes.text) }
+            self.decoded[bytes] = row
+            return row
+        }
+    }
+
+    /// Checks that a program that has stopped cleanly leaves nothing unfinished.
+    func expectNothingOpen() {
+        self.world.expect("no upload or transaction outlasts its job") {
+            (self.world.bucket.current.unfinishedUploads + self.world.broker.current.openTransactions).first
+        }
+    }
+}

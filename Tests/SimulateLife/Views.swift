@@ -1,0 +1,158 @@
+import APIClient
+import CoreTypes
+import Foundation
+import JobsCore
+import ModelConnectors
+import SimulatedKernel
+
+/// Two layers of materialized views over a topic or a database, which clients read all the time.
+final class Views: Pipeline {
+    private let life: Life
+    private let world: World
+    private let cluster: Cluster
+    private var version = 0
+
+    private static let names = ["bottom", "top"]
+    private static let topic = "(id BIGINT, k TEXT) WITH (connector = 'model-topic', topic = 'in', format = 'json')"
+
+    init(_ life: Life) {
+        self.life = life
+        self.world = life.world
+        self.cluster = Cluster(life.hosts)
+    }
+
+    /// Returns the definition of a view; all of its versions have the same rows.
+    private func definition(of name: String, over table: String = "i") -> String {
+        let plan = self.world.plan
+        let union = Feed.tables.map { "SELECT 'all' AS k, v AS id FROM \($0)" }.joined(separator: " UNION ALL ")
+        let input = plan.source == .topic ? table : "(\(union))"
+        let query =
+            name == "bottom"
+            ? "SELECT k, count(*) AS n, sum(id) AS s FROM \(input) WHERE id > \(-1 - self.version) GROUP BY k"
+            : "SELECT k, max(n) AS n, sum(s) AS s FROM bottom WHERE n > \(-1 - self.version) GROUP BY k"
+        let freshness = plan.intervalMilliseconds.map { ", freshness = '\($0) ms'" } ?? ""
+        let parallelism = name == "bottom" ? plan.workerCount : 1
+        return
+            "CREATE OR REPLACE MATERIALIZED VIEW \(name) WITH (parallelism = \(parallelism)\(freshness)) AS \(query);"
+    }
+
+    func deploy() {
+        self.cluster.start()
+        self.world.database.change { $0.password = "sesame" }
+        let tables = Feed.tables.map {
+            "CREATE TABLE \($0) WITH (connector = 'model-changes', table_name = '\($0)', password = SECRET pw)"
+        }
+        let sources =
+            self.world.plan.source == .topic
+            ? ["CREATE TABLE i \(Self.topic)"] : ["CREATE SECRET pw AS 'sesame'"] + tables
+        for statement in sources + Self.names.map({ self.definition(of: $0) }) { self.require(statement) }
+    }
+
+    private func require(_ statement: String) {
+        if let error = self.cluster.execute(statement) {
+            self.world.violate("a valid statement succeeds", "\(statement): \(error)")
+        }
+    }
+
+    func perform(_ kind: EventKind, _ random: inout SplitMix64) {
+        let name = random.pick(Self.names)
+        let seconds = random.pick([Int64(1), 10, 10])
+        switch kind {
+        case .replace:
+            self.version += 1
+            self.cluster.execute(
+                random.pick([[name], Self.names]).map { self.definition(of: $0) }.joined(),
+                seconds: seconds
+            )
+        case .rescale:
+            self.cluster.execute(
+                "ALTER MATERIALIZED VIEW \(name) SET (parallelism = \(random.next(in: 1..<5)))",
+                seconds: seconds
+            )
+        case .rebuild: self.cluster.execute("ALTER MATERIALIZED VIEW \(name) REBUILD", seconds: seconds)
+        case .addView:
+            self.cluster.execute(self.definition(of: "extra"), seconds: seconds)
+            _ = self.read("extra")
+            self.cluster.execute("DROP MATERIALIZED VIEW IF EXISTS extra", seconds: seconds)
+        case .refresh:
+            let burst = self.life.feed.burst
+            guard self.cluster.execute("REFRESH MATERIALIZED VIEW \(name)", seconds: seconds) == nil,
+                let answer = self.read(name), let rows = answer.rows, answer.notices == [],
+                let missing = self.life.feed.expectation.missingRows(in: rows, upTo: burst)
+            else { return }
+            self.world.violate("a read after REFRESH has all earlier input", missing)
+        case .exchangeColumns: self.life.feed.exchangeColumns()
+        case .rebuildExpired:
+            self.world.broker.change { $0.expire("in", partition: 0, before: 1) }
+            self.require("CREATE TABLE other \(Self.topic)")
+            self.version += 1
+            let error = self.cluster.execute(self.definition(of: "bottom", over: random.pick(["i", "other"])))
+            if let error, !error.contains("allow_partial") { self.world.note("the refusal is: \(error)") }
+        default: preconditionFailure("\(kind) does not apply to views")
+        }
+    }
+
+    private func read(_ name: String) -> Cluster.Answer? {
+        let answer = self.cluster.query("SELECT * FROM \(name)")
+        guard let rows = answer?.rows, !self.life.hasEnded else { return answer }
+        let hasEachKeyOnce = !rows.isEmpty && Set(rows.map(\.key)).count == rows.count
+        if let wrong = self.life.feed.expectation.wrongRow(in: rows) ?? (hasEachKeyOnce ? nil : rows.json) {
+            self.world.violate(
+                "every read of a view shows whole transactions",
+                "\(name): \(wrong); \(answer?.notices ?? [])"
+            )
+        }
+        return answer
+    }
+
+    func observe() { _ = self.read(self.world.kernel.scheduler.random.pick(Self.names)) }
+
+    func missingOutput(upTo burst: Int) -> String? {
+        for name in Self.names.reversed() {
+            let answer = self.read(name)
+            guard let missing = self.life.feed.expectation.missingRows(in: answer?.rows ?? [], upTo: burst) else {
+                continue
+            }
+            return "\(name): \(missing); \(answer?.detail ?? "") \(answer?.notices ?? [])"
+        }
+        return nil
+    }
+
+    /// Returns the state and the error of each view that meets a condition.
+    private func states(where condition: String) -> [String]? {
+        let text = "concat_ws(' ', name, state, health, error) AS k"
+        return self.cluster.query("SELECT \(text) FROM weir.views WHERE \(condition)")?.rows?.compactMap(\.key)
+    }
+
+    func leftover() -> String? {
+        guard let states = self.states(where: "name <> 'extra' AND (state <> 'running' OR error IS NOT NULL)"),
+            let jobs = self.cluster.jobs
+        else {
+            return "no node responds"
+        }
+        if let problem = states.first ?? self.read("top")?.notices?.first { return problem }
+        let slots = self.world.database.current.slots
+        if slots.count > 1 { return "the database has the slots \(slots.keys)" }
+        return jobs.lazy.filter { !$0.hasEnded }.compactMap { $0.health?.leftover() }.first
+    }
+
+    func wrongStatus(_ kinds: [HealthWarning.Kind], cause: String) -> String? {
+        for name in Self.names {
+            let state = self.states(where: "name = '\(name)'")?.first ?? ""
+            guard state.contains(cause), !state.contains(" healthy") else { return "weir.views has: \(state)" }
+            let answer = self.read(name)
+            let said = (answer?.notices ?? []).joined() + (answer?.detail ?? "")
+            guard said.contains(cause) else { return "a read of \(name) says: \(said)" }
+        }
+        return nil
+    }
+
+    func remove() {
+        self.life.hasEnded = true
+        self.require(
+            self.world.plan.source == .topic ? "DROP MATERIALIZED VIEW bottom CASCADE" : "DROP SECRET pw CASCADE"
+        )
+        self.cluster.expectIdle()
+        self.world.expect("no replication slot outlasts its views") { self.world.database.current.slots.keys.first }
+    }
+}
