@@ -47,9 +47,11 @@ package struct ShareDirectory: Sendable {
     }
 
     /// Makes a share durable, and returns whether all of its files are on this node.
-    package func commit(_ list: CheckpointManifest) throws(CheckpointError) -> Bool {
+    ///
+    /// `tag` identifies the process, because two workers without state write the same list at the same time.
+    package func commit(_ list: CheckpointManifest, tag: String = "") throws(CheckpointError) -> Bool {
         do {
-            try self.write(list)
+            try self.write(list, tag: tag)
             try self.disk.synchronizeDirectory(self.path)
             return Set(Self.files(in: list).map(\.name)).isSubset(of: try self.disk.list(self.path))
         } catch {
@@ -57,13 +59,13 @@ package struct ShareDirectory: Sendable {
         }
     }
 
-    private func write(_ list: CheckpointManifest) throws(EnvironmentError) {
+    private func write(_ list: CheckpointManifest, tag: String = "") throws(EnvironmentError) {
         let target = "\(self.path)/\(Self.listName(list.number, digest: list.digest))"
         try self.disk.createDirectory(self.path)
-        let file = try self.disk.createFile(replacing: "\(target).new")
+        let file = try self.disk.createFile(replacing: "\(target)\(tag).new")
         try file.append(Array(list.text.utf8))
         try file.synchronize()
-        try self.disk.rename("\(target).new", to: target)
+        try self.disk.rename("\(target)\(tag).new", to: target)
     }
 
     private func list(named name: String) throws(CheckpointError) -> CheckpointManifest {

@@ -43,7 +43,7 @@ package final class WorkerFiles: Sendable {
         )
         guard let locator else { return list }
         guard let node = locator.disks.ownNode() else { throw .state("worker \(self.index) cannot reach its own node") }
-        let isComplete = try locator.own.commit(list)
+        let isComplete = try locator.own.commit(list, tag: self.tag)
         list.shares = [CheckpointShare(digest: list.digest, writer: node, holders: isComplete ? [node] : [])]
         return list
     }
