@@ -114,6 +114,8 @@ package final class StoreRelay: Sendable {
 
     /// Writes the relay's address to the node's directory, where the node's workers read it.
     package func publish(inNodeDirectory directory: String) throws {
+        // If the disk is full, a worker must not find the address of the node's previous run, because it would keep it.
+        try? LocalDisk().remove("\(directory)/\(Self.fileName)")
         try WholeFile.write(Array(self.address.text.utf8), to: "\(directory)/\(Self.fileName)")
     }
 

@@ -39,21 +39,28 @@ final class WorkerMemory: Sendable {
         var lastNumber = 0
         var report: NodeMemory?
         var isStopped = false
+
+        /// The board, or nil while it cannot be created, in which case new workers keep their planned memory.
+        var words: MappedWords?
     }
 
-    /// The board, or nil if it could not be created, in which case the workers keep their planned memory.
-    private let words: MappedWords?
+    private let directory: String
     private let state = Mutex(State())
     private let wakeup = Wakeup()
     private let warn: @Sendable (String) -> Void
 
     init(directory: String, warn: @escaping @Sendable (String) -> Void) {
+        self.directory = directory
         self.warn = warn
         // The workers of an earlier run of the node may still have the old file.
         try? LocalDisk().remove("\(directory)/\(MemoryBoard.fileName)")
-        do { self.words = try MemoryBoard.open(in: directory) } catch {
-            warn("warning: the workers of this node will not share its memory: \(error)")
-            self.words = nil
+        self.state.withLock { self.openBoard(&$0) }
+    }
+
+    private func openBoard(_ state: inout State) {
+        guard state.words == nil else { return }
+        do { state.words = try MemoryBoard.open(in: self.directory) } catch {
+            self.warn("warning: new workers of this node will not share its memory: \(error)")
         }
     }
 
@@ -72,18 +79,19 @@ final class WorkerMemory: Sendable {
     var report: NodeMemory? { self.state.withLock { $0.report } }
 
     /// Makes room for a worker that is about to start, and returns its number and its seat on the board.
-    func add(workerOf job: UInt64) -> (number: Int, seat: Int)? {
+    func add(workerOf job: UInt64) -> (number: Int, seat: Int?)? {
         defer { self.wakeup.signal() }
         return self.state.withLock { state in
             let taken = Set(state.workers.values.map(\.seat))
-            guard let words, let seat = (0..<MemoryBoard.seatCount).first(where: { !taken.contains($0) }) else {
+            guard let seat = (0..<MemoryBoard.seatCount).first(where: { !taken.contains($0) }) else {
                 return nil
             }
-            words[MemoryBoard.place(of: .isFixed, seat: seat)] = 0
+            self.openBoard(&state)
+            state.words?[MemoryBoard.place(of: .isFixed, seat: seat)] = 0
             state.lastNumber += 1
             state.workers[state.lastNumber] = (job, seat, nil)
             _ = self.measure(&state)
-            return (state.lastNumber, seat)
+            return (state.lastNumber, state.words == nil ? nil : seat)
         }
     }
 
@@ -96,9 +104,10 @@ final class WorkerMemory: Sendable {
 
     /// Publishes new shares, and returns the time until the next measurement.
     private func measure(_ state: inout State) -> Duration {
+        let words = state.words
         let workers = state.workers.sorted { $0.key < $1.key }.map { number, worker in
             let usedBytes = worker.process.map { ProcessUsage.anonymousBytesNow(of: $0) } ?? 0
-            let isFixed = self.words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1
+            let isFixed = words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1
             return (number: number, job: worker.job, seat: worker.seat, usedBytes: usedBytes, isFixed: isFixed)
         }
         // The only other child that lasts is the SQL process.
@@ -119,7 +128,7 @@ final class WorkerMemory: Sendable {
             let part = UInt64(max((decision.parts[worker.number] ?? 1) * Double(MemoryShare.whole), 1))
             let place = MemoryBoard.place(of: .part, seat: worker.seat)
             // Every write makes the kernel write the page to the disk.
-            if self.words?[place] != part { self.words?[place] = part }
+            if words?[place] != part { words?[place] = part }
         }
         for (job, own) in Dictionary(grouping: workers, by: \.job).sorted(by: { $0.key < $1.key }) {
             let shareBytes = own.contains(where: \.isFixed) ? nil : decision.shareBytes * Int64(own.count)
