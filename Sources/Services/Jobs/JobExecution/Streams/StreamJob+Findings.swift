@@ -5,6 +5,7 @@ internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
 internal import Locks
+internal import Platform
 internal import SimulationSwitch
 internal import Storage
 internal import WorkerService
@@ -58,6 +59,16 @@ extension StreamJob {
         guard let check = manifest.recordCheck, check.program == self.programHash else { return }
         self.hasSeenFields.store(check.hasSeenFields && !RestoredFault.seenFieldsForgotten.isActive, ordering: .relaxed)
         self.state.withLock { $0.restoredMismatches = manifest.warnings.filter { $0.kind == .mismatch } }
+    }
+
+    func warnOfDamagedCounts(in manifest: CheckpointManifest) {
+        guard manifest.counts == nil, let directory = self.options.stateDirectory,
+            DiskCheckpointStore(disk: LocalDisk(), directory: directory).hasDamagedCounts(of: manifest.number)
+        else { return }
+        self.options.warn(
+            "the record counts of checkpoint \(manifest.number) are damaged, so the totals start at zero, and the health "
+                + "omits any records that earlier runs have dropped"
+        )
     }
 
     func addMismatches(to manifest: inout CheckpointManifest) {

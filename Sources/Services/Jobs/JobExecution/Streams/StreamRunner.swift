@@ -106,6 +106,7 @@ struct StreamRunner {
             let permanent = manifest.warnings.filter(\.isPermanent)
             job.warnings.restore(permanent.isEmpty ? doubts : permanent)
             job.restoreMismatches(from: manifest)
+            job.warnOfDamagedCounts(in: manifest)
             for (name, ends) in job.outputEnds { ends.restore(manifest[endsOf: name]) }
             self.hasForgottenSplits = manifest.hasForgottenSplits
         }

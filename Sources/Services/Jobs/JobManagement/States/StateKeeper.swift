@@ -182,8 +182,10 @@ final class StateKeeper: Sendable {
         into store: DiskCheckpointStore,
         of job: UInt64
     ) throws(CheckpointError) {
-        let isHeld = store.holds(checkpoint.number, digest: checkpoint.digest)
-        guard !isHeld || !store.hasBlobs(of: checkpoint.number) else { return }
+        var isHeld = store.holds(checkpoint.number, digest: checkpoint.digest)
+        guard !isHeld || !store.hasBlobs(of: checkpoint.number) || store.hasDamagedCounts(of: checkpoint.number) else {
+            return
+        }
         var problem = CheckpointError.state(
             "no node has checkpoint \(checkpoint.number) of \(checkpoint.stream) any more"
         )
@@ -198,7 +200,10 @@ final class StateKeeper: Sendable {
                 : DiskCheckpointStore(disk: PeerDisk(node: self.node, peer: holder), directory: source)
             do throws(CheckpointError) {
                 guard other.holds(checkpoint.number, digest: checkpoint.digest) else { continue }
-                return try store.adopt(checkpoint.number, from: other)
+                try store.adopt(checkpoint.number, from: other)
+                isHeld = true
+                // The counts record the losses of a stream, so another copy is tried if these were damaged.
+                if checkpoint.holders.count == 1 || !other.hasDamagedCounts(of: checkpoint.number) { return }
             } catch {
                 problem = error
             }

@@ -61,6 +61,12 @@ extension DiskCheckpointStore {
         return table
     }
 
+    /// Returns whether a checkpoint has a file of counts that cannot be read.
+    package func hasDamagedCounts(of number: Int64) -> Bool {
+        self.table(Self.countsName, of: number) == nil
+            && (try? self.disk.openFile("\(self.path(number))/\(Self.countsName)")) != nil
+    }
+
     private static func lastLine(after body: some Sequence<UInt8>) -> String {
         "end \(String(CheckpointManifest.hash(body), radix: 16))"
     }
