@@ -11,14 +11,14 @@ import Testing
     private static let run = JobScheduler.Run(epoch: nil, workerCount: nil)
 
     /// Returns the scheduler of a leader node that treats every submitted job as a batch job.
-    private static func scheduler(_ commands: JobCommand...) -> JobScheduler {
+    private static func scheduler(_ commands: JobCommand..., isRead: Bool = true) -> JobScheduler {
         var catalog = JobCatalog()
         for (index, command) in commands.enumerated() {
             _ = try? catalog.apply(command.encoded, at: LogIndex(rawValue: UInt64(index + 1)))
         }
         var scheduler = JobScheduler()
         scheduler.follow(catalog, JobOwnership(of: Self.node, isLeader: true, managers: [Self.node]))
-        for job in scheduler.unreadJobs { scheduler.note(.batchJobs, of: job.id) }
+        for job in scheduler.unreadJobs where isRead { scheduler.note(.batchJobs, of: job.id) }
         return scheduler
     }
 
@@ -46,6 +46,14 @@ import Testing
         scheduler.memory.note(spareWorkers: 0, of: Self.node)
 
         #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
+    }
+
+    @Test func `a program that has not been read yet waits for memory`() {
+        var scheduler = Self.scheduler(Self.submission, isRead: false)
+
+        scheduler.memory.note(spareWorkers: 0, of: Self.node)
+
+        #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.isEmpty)
     }
 
     @Test func `a stream waits until a node reports memory for its workers`() {

@@ -164,9 +164,11 @@ package struct JobScheduler: Sendable {
             let content: SlotQueue.Content = self.contents[job.id] ?? .batchJobs
             let eligible: [ReplicaID] = nodes.filter { $0.labels.contains(job.program.labels) }.map(\.id)
             let demand = SlotQueue.Demand(of: job, content, nodeCount: eligible.count)
+            // A program that has not been read yet may be a stream, which must not start without room as a batch job can.
             return MemoryAdmission.Need(
                 job: job.id,
-                kind: content == .batchJobs ? .batch : successors.contains(job.id) ? .replacement : .lasting,
+                kind: self.contents[job.id] == .batchJobs
+                    ? .batch : successors.contains(job.id) ? .replacement : .lasting,
                 workers: SlotQueue.workerCount(wanted: demand.slots, labels: job.program.labels, nodes: nodes),
                 waits: demand.waits,
                 nodes: eligible
