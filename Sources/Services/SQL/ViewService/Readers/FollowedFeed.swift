@@ -26,6 +26,9 @@ final class FollowedFeed: ViewFeed {
     /// The time for which a warning outlasts its cause, because a job that keeps failing looks healthy between failures.
     private static let warningDelay = Duration.seconds(3)
 
+    /// The number of the view's warnings that its readers repeat.
+    private static let noticeLimit = 3
+
     /// Takes over a view that is being followed.
     init(_ view: StoredObject, _ readers: ViewReaders) throws {
         (self.view, self.readers) = (view, readers)
@@ -83,7 +86,9 @@ final class FollowedFeed: ViewFeed {
             }
             current.current?.options.allowsStale = true
             guard let reading = try self.readers.reading(of: current, waitsForBuild: true) else { return }
-            let notice = self.readers.warnings(of: current).lazy.compactMap { $0.notice(about: current) }.first
+            // The first warning may only say that the job is restarting, and a later one what it is waiting for.
+            let notices = self.readers.warnings(of: current).compactMap { $0.notice(about: current) }
+            let notice = notices.isEmpty ? nil : notices.prefix(Self.noticeLimit).joined(separator: "; ")
             warning = current.isCapture ? notice : reading.warning ?? notice
         } catch {
             warning = error.message
