@@ -39,6 +39,7 @@ OUTPUT := .build-$(WEIR_BUILD)
 BUILD := scripts/swift-build -c release --scratch-path $(OUTPUT)
 WEIR := $(OUTPUT)/release/weir
 SIMULATE := $(OUTPUT)/release/simulate
+SIMULATE_LIFE := scripts/simulate-life $(OUTPUT)/release/simulatelife
 # Unlike a line with $(MAKE), a line with this variable does not run under `make -n`.
 SUBMAKE := $(MAKE) --no-print-directory
 
@@ -47,7 +48,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: help setup test-broker build demo demo-live test verify lint layers test-jobs oracle fix fuzz bench flamegraph
 .PHONY: chaos-stream demo-stream bench-stream bench-kafka test-kafka
 .PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual bench-scale soak
-.PHONY: simulate simulate-many mutants
+.PHONY: simulate simulate-coverage mutants simulate-raft simulate-many mutants-raft
 .PHONY: new-connector new-job accept-jobs
 
 help:            ## List the available commands
@@ -257,7 +258,7 @@ COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 .PHONY: verify-full verify-binary verify-simulation build-tests $(PARTS:%=verify-part-%)
 .NOTPARALLEL:
 # The simulations run last, because the simulator is built with the tests.
-verify:          ## Run the CI checks: make test, linters, 20 s of simulation, and one part of the long checks (PART=actors)
+verify:          ## Run the CI checks: make test, linters, 80 s of simulation, and one part of the long checks (PART=actors)
 	@scripts/setup
 	@part=$$(scripts/parts.py --base '$(BASE)' $(if $(PART),--part $(PART))); \
 	if [[ $$part == simulation ]]; then early= late=verify-part-$$part; else early=verify-part-$$part late=; fi; \
@@ -276,6 +277,7 @@ FIRST_STEPS := test-scripts verify-unit
 SERIAL_STEPS := test-end-to-end test-jobs check-sql check-avro check-sql-memory chaos-sql verify-sql-crashes \
 	verify-changes-memory $(SERIAL_PARTS:%=verify-part-%)
 SERIAL_STEPS += test-custom verify-upgrade verify-part-simulation verify-new-seeds verify-fuzz verify-view-goals verify-waiting-join
+SERIAL_STEPS += verify-simulated-lives
 
 RELEASED := $(abspath $(or $(WEIR_RELEASED),.build-released/$(RELEASED_COMMIT)/weir))
 QUICK_FUZZ := FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)'
@@ -348,9 +350,15 @@ verify-changes-memory:
 verify-new-seeds: simulator
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 
+verify-simulated-lives: simulator
+	$(SIMULATE_LIFE) --shape local --seeds 200 --twice
+	$(SIMULATE_LIFE) --seeds 40 --twice
+	$(SIMULATE_LIFE) --first 40 --seeds 500
+
 # Each commit has its own range of seeds, and a rerun starts with the same seeds.
 verify-simulation: simulator
 	scripts/simulate $(SIMULATE) --first $$(($(COMMIT_NUMBER) * 100000)) --seeds 100000 --seconds 20
+	$(SIMULATE_LIFE) --first $$(($(COMMIT_NUMBER) * 1000)) --seconds 60
 
 verify-binary: build test-broker sql-tools verify-life verify-compatibility
 	scripts/test-jobs $(WEIR) --quick
@@ -456,8 +464,8 @@ verify-part-connectors:
 	$(LONG_TESTS) -k Contract
 
 .PHONY: test-custom
-test-custom: build-tests ## Run the connector contract against a build of Weir with two custom connectors
-	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*test_connector_contract.Custom*$(if $(FILTER),$(FILTER)*)'
+test-custom: build-tests ## Run the connector contract against a build of Weir with custom connectors and the models
+	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*.Custom*Contract.*$(if $(FILTER),$(FILTER)*)'
 
 test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
 	scripts/test-jobs $(WEIR) $(NAME)
@@ -514,18 +522,34 @@ oracle: setup    ## Compare interpreter, VM and kernels on generated programs (P
 	$(BUILD) --product oracle
 	scripts/oracle $(OUTPUT)/release/oracle --programs $(PROGRAMS) --seed $(SEED) --kind $(KIND) $(if $(STRESS),--stress)
 
-simulate: simulator ## Simulate a cluster with one seed and print its events (SEED=42; WHAT=data or the name of a planted bug)
+# Returns the value of a variable if the user has set it.
+given = $(if $(filter-out file undefined,$(origin $(1))),$($(1)))
+LIFE_OPTIONS = --first $(SEED) $(if $(SHAPE),--shape $(SHAPE)) $(if $(FAULT),--fault $(FAULT))
+
+simulate: simulator ## Simulate SEEDS=500 lives of streams and views from SEED; SEED=42 alone prints one life (EVENTS=3,7 SHAPE=views)
+	$(SIMULATE_LIFE) $(LIFE_OPTIONS) $(if $(EVENTS),--events $(EVENTS)) \
+		$(if $(call given,SEEDS),--seeds $(SEEDS),$(if $(call given,SEED),--show))
+
+mutants: simulator ## Restore twelve corrected faults of streams and views, and require that 1,000 seeds find ten (FAULT=COMMIT selects one)
+	$(SIMULATE_LIFE) $(LIFE_OPTIONS) --seeds 1000 --mutants 10
+
+simulate-coverage: setup ## Measure which lines of the life cycle's shells SEEDS=60 simulated lives reach
+	WEIR_BUILD=test WEIR_COVERAGE=1 scripts/swift-build -c release --scratch-path .build-coverage --product simulatelife
+	scripts/simulate-life .build-coverage/release/simulatelife $(LIFE_OPTIONS) --seeds $(or $(call given,SEEDS),60) --coverage
+
+simulate-raft: simulator ## Simulate Raft with one seed and print its events (SEED=42; WHAT=data or the name of a planted bug)
 	$(SIMULATE) show $(SEED) $(or $(WHAT),$(BUG))
 
-simulate-many: simulator ## Simulate SEEDS=10000 seeds from SEED in child processes, and stop at the first violation
+simulate-many: simulator ## Simulate Raft with SEEDS=10000 seeds from SEED in child processes, and stop at the first violation
 	scripts/simulate $(SIMULATE) --first $(SEED) --seeds $(SEEDS) $(if $(SERVICE),--service $(SERVICE)) $(if $(BUG),--bug $(BUG))
 
-mutants: simulator ## Report how many seeds the simulator needs to find each planted bug (at most SEEDS=10000)
+mutants-raft: simulator ## Report how many seeds the simulation of Raft needs to find each planted bug (at most SEEDS=10000)
 	$(SIMULATE) mutants $(SEED) $(SEEDS)
 
 .PHONY: simulator
 simulator: setup
 	@$(BUILD) --product simulate
+	@$(BUILD) --product simulatelife
 
 fuzz: setup      ## Fuzz all parsers for FUZZ_SECONDS=60 in total
 	@scripts/fuzz $(FUZZ_SECONDS)

@@ -620,7 +620,13 @@ let testTargets: [Target] = [
             "TableKit", "Units",
         ]
     ),
-    testTool("SimulateLife", ["CommandLineTool", "ModelConnectors", "SimulatedKernel", arguments]),
+    .executableTarget(
+        name: "simulatelife",
+        dependencies: ["CommandLineTool", "ModelConnectors", "SimulatedKernel", arguments],
+        path: "Tests/SimulateLife",
+        swiftSettings: strict,
+        linkerSettings: [.unsafeFlags(withSwiftInside, .when(configuration: .release))]
+    ),
     testTool("Exchange", ["WorkerService", "SecureChannels", "Platform"]),
     tests("WireFormatTests", ["WireFormat", "CoreTypes"]),
     testKit("ReferenceInterpreter", ["CoreTypes", "FluentSyntax", "RegularExpressions", "Engine"]),

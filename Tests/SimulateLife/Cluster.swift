@@ -99,7 +99,7 @@ final class Cluster {
     }
 
     /// The address of a random node, which is running if any is.
-    private var address: NodeAddress {
+    var address: NodeAddress {
         let running = self.hosts.processes("node").filter { !$0.isFrozen }.map(\.machine.host)
         return NodeAddress(
             host: running.isEmpty ? "10.0.0.1" : self.world.kernel.scheduler.random.pick(running),
@@ -107,8 +107,14 @@ final class Cluster {
         )
     }
 
-    func send(_ method: ControlClient.Method, _ path: String, _ body: String = "", seconds: Int64 = 3) -> [UInt8]? {
-        let client = ControlClient(server: self.address)
+    func send(
+        _ method: ControlClient.Method,
+        _ path: String,
+        _ body: String = "",
+        on node: NodeAddress? = nil,
+        seconds: Int64 = 3
+    ) -> [UInt8]? {
+        let client = ControlClient(server: node ?? self.address)
         guard let reply = try? client.send(method, path, body: Array(body.utf8), seconds: seconds) else { return nil }
         if reply.status == 500 { self.world.violate("no request has an internal error", "\(path): \(reply.body.text)") }
         return reply.body
@@ -123,15 +129,15 @@ final class Cluster {
         self.world.weir(arguments + ["--server", "\(self.address)"], seconds: seconds)
     }
 
-    func query(_ statement: String, seconds: Int64 = 3) -> Answer? {
-        self.send(.post, "/v1/sql", ["sql": statement].json, seconds: seconds)?.decoded(as: Answer.self)
+    func query(_ statement: String, on node: NodeAddress? = nil, seconds: Int64 = 3) -> Answer? {
+        self.send(.post, "/v1/sql", ["sql": statement].json, on: node, seconds: seconds)?.decoded(as: Answer.self)
     }
 
     /// Runs a statement, and returns its error.
     @discardableResult
-    func execute(_ statement: String, seconds: Int64 = 60) -> String? {
+    func execute(_ statement: String, on node: NodeAddress? = nil, seconds: Int64 = 60) -> String? {
         self.world.note(statement)
-        let error = self.query(statement, seconds: seconds).map(\.detail) ?? "there is no response"
+        let error = self.query(statement, on: node, seconds: seconds).map(\.detail) ?? "there is no response"
         self.world.note("  \(error ?? "done")")
         return error
     }

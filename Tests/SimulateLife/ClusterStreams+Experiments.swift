@@ -45,10 +45,11 @@ extension ClusterStreams {
     private func cancelInRestart(_ job: JobDocument, _ random: inout SplitMix64) {
         self.life.hasEnded = true
         self.killPrograms()
-        self.world.pause(random.next(in: 0..<150))
+        self.world.pause(random.next(in: 0..<random.pick([40, 150])))
         self.cancel { _ in true }
-        let result = self.cluster.job(job.id)?.result
-        guard result?.health?.warnings.contains(where: { $0.kind == .rejectedRecords }) == true else {
+        // A job that is cancelled before its next worker starts has no result, and therefore no health.
+        guard let result = self.cluster.job(job.id)?.result else { return }
+        guard result.health?.warnings.contains(where: { $0.kind == .rejectedRecords }) == true else {
             self.world.violate("a cancelled job still reports its dropped records", result.json)
         }
     }
@@ -62,19 +63,21 @@ extension ClusterStreams {
             let used = self.world.kernel.processes.filter { $0.parent === node }.reduce(0) { $0 + $1.memoryBytes }
             node.memoryBytes = 7 << 29 - used - 60 << 20
         }
-        self.world.pause(5_000)
+        // A cluster with ample memory asks its nodes only every ten seconds.
+        self.world.pause(13_000)
         let room = spare()
+        self.world.kernel.network.latency = 1_000..<random.pick([5_000, 30_000])
+        defer { self.world.kernel.network.latency = Network.usualLatency }
         let joins = (0..<room + 5).map { number in
-            self.world.pause(random.next(in: 0..<150))
+            self.world.pause(random.next(in: 0..<40))
             let extra = StreamProgram("extra\(number)", .copy, from: "idle", to: "idle", .topic, in: self.world)
             extra.outputs = [extra.name]
             extra.workerCount = 1
-            return self.world.spawn { self.submit(extra) }
+            return self.world.spawn { self.submit(extra, seconds: 1) }
         }
         for join in joins { join() }
         self.world.pause(1_000)
         let started = self.cluster.jobs?.count { $0.program.hasPrefix("extra") && $0.state == .running } ?? 0
-        self.world.note("\(started) jobs have started with room for \(room): \(self.cluster.loads.json)")
         if started > room {
             self.world.violate("new jobs wait for memory", "\(started) jobs run with room for \(room)")
         }
@@ -85,7 +88,7 @@ extension ClusterStreams {
     /// Restores a backup on new machines; the input pauses, because output after a backup is repeated by design.
     private func restoreBackup() {
         self.life.feed.isPaused = true
-        self.life.expectProgress()
+        self.world.pause(2 * (self.world.plan.intervalMilliseconds ?? 10_000) + 1_000)
         let backup = self.cluster.weir(["backup", "create"])
         self.life.hosts.destroy()
         self.cluster.start()

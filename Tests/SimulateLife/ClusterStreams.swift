@@ -15,7 +15,7 @@ final class ClusterStreams: Pipeline {
 
     /// Whether an edit may not have been deployed.
     private var isEditPending = false
-    private var isEdited = false
+    private var isEdited: Bool { self.last.isEdited }
 
     /// Whether the second job has reported that it dropped late records.
     private var hasLateRecords = false
@@ -26,7 +26,7 @@ final class ClusterStreams: Pipeline {
         self.world = world
         self.cluster = Cluster(life.hosts)
         let first =
-            plan.shape == .chain ? [StreamProgram("first", .copy, from: "in", to: "mid", .topic, in: world)] : []
+            plan.shape == .chain ? [StreamProgram("clean", .copy, from: "in", to: "mid", .topic, in: world)] : []
         let input = first.isEmpty ? "in" : "mid"
         self.programs = first + [StreamProgram("main", plan.operation, from: input, to: "out", plan.sink, in: world)]
     }
@@ -35,15 +35,16 @@ final class ClusterStreams: Pipeline {
 
     func deploy() {
         self.cluster.start()
-        for program in self.programs where !self.submit(program) {
+        for program in self.programs where !self.submit(program, seconds: 60) {
             self.world.violate("a valid program is accepted", program.file)
         }
     }
 
     @discardableResult
-    func submit(_ program: StreamProgram, _ options: String...) -> Bool {
+    func submit(_ program: StreamProgram, _ options: String..., seconds: Int = 5) -> Bool {
         let arguments = program.install(on: self.world.home.machine) + ["--workers", "\(program.workerCount)"]
-        return self.cluster.weir(["submit"] + arguments + options).succeeded
+        return self.cluster.weir(["submit"] + arguments + options + program.resumptionOptions, seconds: seconds)
+            .succeeded
     }
 
     /// Returns the newest open job of a program, or else the one that has its newest checkpoint.
@@ -59,7 +60,6 @@ final class ClusterStreams: Pipeline {
         case .replace, .editSource, .editSink:
             guard !job.hasEnded else { return self.resume(program, from: job) }
             program.edit(kind == .replace ? .rescale : kind, self.life.feed, &random)
-            self.isEdited = self.isEdited || kind != .replace
             self.isEditPending = self.isEdited
             self.submit(program, "--replace")
         case .rescale: self.cluster.weir(["rescale", job.id, "\(random.next(in: 1..<5))"])
@@ -79,6 +79,11 @@ final class ClusterStreams: Pipeline {
                 job.result?.health?.warnings.contains(where: { $0.kind == .failed }) != false
             else { self.world.violate("a failed job names its cause", job.json) }
             self.world.note("\(job.id) has failed: \(failure)")
+            let failureCount = job.restarts?.reasons.filter(\.isFailure).reduce(0) { $0 + $1.count } ?? 0
+            if failureCount > 0, job.restarts?.count ?? 0 < 7 {
+                self.world.violate("a job uses its restarts before it fails", job.json)
+            }
+            program.follow(failure)
         }
         self.submit(program, "--from", job.id)
     }
@@ -105,13 +110,12 @@ final class ClusterStreams: Pipeline {
     private func checkedRows(of program: StreamProgram) -> [Row] {
         struct Page: Decodable {
             struct Entry: Decodable {
-                let key: String
                 let value: Row
             }
-            let entries: [Entry]
+            let items: [Entry]
         }
-        let entries = program.sink == .map ? self.cluster.get("/v1/maps/out", as: Page.self)?.entries : nil
-        let rows = entries?.map { Row(key: $0.key, count: $0.value.count, sum: $0.value.sum) } ?? program.rows
+        let entries = program.sink == .map ? self.cluster.get("/v1/maps/out", as: Page.self)?.items : nil
+        let rows = entries?.map(\.value) ?? program.rows
         if let wrong = self.expectation(of: program).wrongRow(in: rows), !self.mayDropRecords(program),
             !self.life.hasEnded
         {
@@ -131,7 +135,9 @@ final class ClusterStreams: Pipeline {
                 self.resume(program, from: job)
                 return "the job has ended: \(job.result.json)"
             }
-            if self.isEditPending, program === self.last { self.isEditPending = !self.submit(program, "--replace") }
+            if self.isEditPending, program === self.last {
+                self.isEditPending = !self.submit(program, "--replace", seconds: 60)
+            }
             let (rows, expectation) = (self.checkedRows(of: program), self.expectation(of: program))
             var problem = expectation.wrongRow(in: rows) ?? expectation.missingRows(in: rows, upTo: burst)
             if self.mayDropRecords(program), job.health?.warnings.contains(where: { $0.kind == .lateRecords }) == true {

@@ -21,7 +21,7 @@ final class Faults {
         ![.stepBegun, .turnEnded, .turnCommitted, .programWriting, .programWritten].contains($0)
     }
 
-    private static let slow = SimulatedProcess.Preemption(perMille: 60, microsecondsLimit: 20_000)
+    private var slow = SimulatedProcess.Preemption(perMille: 0, microsecondsLimit: 1)
 
     private var usual: SimulatedProcess.Preemption {
         .init(perMille: self.world.plan.preemptionPerMille, microsecondsLimit: 2_000)
@@ -34,9 +34,12 @@ final class Faults {
         self.kernel.onFailpoint = self.reach
         self.kernel.onStart = { process in
             let isWorker = ["worker", "run"].contains(process.arguments[0])
-            process.preemption = isWorker && self.slowCount > 0 ? Self.slow : self.usual
+            process.preemption = isWorker && self.slowCount > 0 ? self.slow : self.usual
             guard process.arguments[0] == "worker" else { return }
             self.world.note("\(process) starts\(process.runsProgram ? " a program" : "")")
+            if process.arguments.contains("--mixed-cluster") {
+                self.world.violate("nodes of one release use its formats", "\(process) writes old formats")
+            }
             process.messagesLeft = self.doomedStarts.popLast()
         }
     }
@@ -91,7 +94,7 @@ final class Faults {
             let others = machines.dropFirst().prefix(kind == .breakLink ? 1 : .max)
             for other in others { self.kernel.network.cut(machines[0], other) }
             last()
-            for other in others { self.kernel.network.mend(machines[0], other) }
+            for other in others { self.kernel.network.restore(machines[0], other) }
         case .slowNetwork:
             self.kernel.network.latency = 1_000..<random.pick([20_000, 200_000])
             last()
@@ -118,11 +121,11 @@ final class Faults {
             self.kernel.setFrozen(process, true)
             last()
             self.kernel.setFrozen(process, false)
-        case .slowWorker: self.slowWorkers(last)
+        case .slowWorker: self.slowWorkers(&random, last)
         case .killAtStart:
-            self.doomedStarts += (0..<3).map { _ in random.next(in: 1..<16) }
+            self.doomedStarts += (0..<3).map { _ in random.next(in: 1..<random.pick([5, 16])) }
             self.kernel.kill(process)
-            self.slowWorkers(last)
+            self.slowWorkers(&random, last)
         case .scarceMemory:
             process.memoryBytes += 4 << 30
             last()
@@ -137,9 +140,10 @@ final class Faults {
         }
     }
 
-    private func slowWorkers(_ last: () -> Void) {
+    private func slowWorkers(_ random: inout SplitMix64, _ last: () -> Void) {
+        self.slow = .init(perMille: random.pick([50, 400]), microsecondsLimit: 15_000)
         self.slowCount += 1
-        for process in self.hosts.processes("worker", "run") { process.preemption = Self.slow }
+        for process in self.hosts.processes("worker", "run") { process.preemption = self.slow }
         last()
         self.slowCount -= 1
         for process in self.hosts.processes("worker", "run") where self.slowCount == 0 {

@@ -83,8 +83,8 @@ final class Life {
         self.world.finish()
     }
 
-    func expectProgress() {
-        let burst = self.feed.burst + (self.feed.isPaused ? 0 : 1)
+    private func expectProgress() {
+        let burst = self.feed.burst + 1
         self.world.expect("the output equals a recomputation") {
             self.feed.burst < burst ? "the input has stopped" : self.pipeline.missingOutput(upTo: burst)
         }

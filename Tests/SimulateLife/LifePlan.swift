@@ -55,6 +55,7 @@ struct LifePlan: CustomStringConvertible {
     /// Whether the input starts with a malformed record, which the program skips.
     let skipsErrors: Bool
     let preemptionPerMille: Int
+    let timerMilliseconds: Int64
     var events: [Event] = []
 
     init(seed: UInt64, shape: Shape?) {
@@ -73,6 +74,7 @@ struct LifePlan: CustomStringConvertible {
         self.intervalMilliseconds = random.pick([500, 1_000, 1_000, 2_000, 2_000, nil])
         self.skipsErrors = shape == .job && random.chance(percent: 30)
         self.preemptionPerMille = random.pick([0, 2, 10])
+        self.timerMilliseconds = random.pick([0, 25, 25, 50, 50, 50, 50, 50])
         self.chooseEvents(&random)
     }
 
@@ -112,9 +114,12 @@ struct LifePlan: CustomStringConvertible {
 
     private var experiments: [EventKind] {
         switch self.shape {
-        case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink, .renameSink]
+        case .local where self.sink == .topic && self.language == .sql:
+            [.watchOutage, .relaxSink, .renameSink, .renameSink]
+        case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink]
         case .local: [.watchOutage, .runReports]
-        case .job, .chain: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
+        case .chain: [.watchOutage, .restartInOutage, .watchRestart]
+        case .job: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
         case .views: [.watchOutage, .restartInOutage]
         }
     }

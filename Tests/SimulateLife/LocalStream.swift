@@ -27,12 +27,11 @@ final class LocalStream: Pipeline {
         self.life.hosts.command = { machine in
             let processes = self.program.workerCount > 1 ? ["--processes", "\(self.program.workerCount)"] : []
             return ["run"] + self.program.install(on: machine) + ["--state", "/state", "--resume"] + processes
+                + self.program.resumptionOptions
         }
         self.life.hosts.onExit = { process in
             self.lastExit = process
-            guard process.exitCode != 0, process.errors.text.contains("run the earlier program") else { return }
-            self.world.reached.insert("refusal of an edited sink")
-            self.program.sinkName = "o"
+            if process.exitCode != 0 { self.program.follow(process.errors.text) }
         }
         self.life.hosts.keepRunning(on: self.machine)
     }
@@ -93,9 +92,8 @@ final class LocalStream: Pipeline {
 
     func leftover() -> String? {
         guard let health = self.health else { return "weir why gives no health" }
-        return health.leftover(
-            except: self.program.inputs.count + self.program.outputs.count > 2 ? [.changedDefinitions] : []
-        )
+        if self.program.isEdited { return health.leftover(except: [.changedDefinitions, .mismatch]) }
+        return health.leftover() ?? health.warnings.first { $0.kind == .mismatch }?.line
     }
 
     func wrongStatus(_ kinds: [HealthWarning.Kind], cause: String) -> String? {

@@ -14,6 +14,7 @@ final class StreamProgram {
     var sinkName = "o"
     var isExactlyOnce = true
     var workerCount: Int
+    private var assumesMoved = false
     private let world: World
     private var decoded: [[UInt8]: Row] = [:]
 
@@ -34,6 +35,22 @@ final class StreamProgram {
         self.world = world
         let count = world.kernel.scheduler.random.next(in: 1..<5)
         world.broker.change { $0.create(output, partitions: count) }
+    }
+
+    var isEdited: Bool { self.inputs.count + self.outputs.count > 2 || self.sinkName != "o" || !self.isExactlyOnce }
+
+    /// The options that the errors about a topic without a commit marker and about a moved file recommend.
+    var resumptionOptions: [String] {
+        (self.outputs.count > 1 ? ["--allow-duplicates"] : [])
+            + (self.assumesMoved ? ["-D", "files.assume-moved=true"] : [])
+    }
+
+    /// Follows the advice in the error of a run.
+    func follow(_ error: String) {
+        if error.contains("files.assume-moved"), self.world.reached.contains("event moveOutput") {
+            self.assumesMoved = true
+        }
+        if error.contains("run the earlier program") || error.contains("undo the change") { self.sinkName = "o" }
     }
 
     var output: String { self.outputs[self.outputs.count - 1] }
@@ -80,7 +97,7 @@ final class StreamProgram {
         let topics = self.inputs.map { "\"\($0)\"" }.joined(separator: " ")
         return """
             (define-stream-processor \(self.name)
-              :source (model-topic \(topics) :format 'json \(self.world.plan.skipsErrors ? ":on-error 'skip" : ""))
+              :source (model-topic \(topics) :format 'json) \(self.world.plan.skipsErrors ? ":on-error 'skip" : "")
               :time :ts :sink \(sink)
               \(body))
             """
@@ -122,7 +139,13 @@ final class StreamProgram {
             self.sink == .bucket
             ? ["s3://lake/out/part-", "s3://archive/"].flatMap(self.world.bucket.current.objects) : []
         let lines = objects.flatMap { $0.bytes.split(separator: UInt8(ascii: "\n")).map(Array.init) }
-        let messages = self.outputs.flatMap(self.world.broker.current.committed).joined().map { $0.value ?? [] }
+        // A new topic may repeat the last checkpoint of the previous one, but no topic may repeat its own messages.
+        let messages = self.outputs.reduce(into: [[UInt8]]()) { messages, topic in
+            let earlier = Set(messages)
+            messages += self.world.broker.current.committed(topic).joined().map { $0.value ?? [] }.filter {
+                !earlier.contains($0)
+            }
+        }
         return (lines + messages).map { bytes in
             if let row = self.decoded[bytes] { return row }
             guard let row = bytes.decoded(as: Row.self) else { self.world.violate("the output is JSON", bytes.text) }

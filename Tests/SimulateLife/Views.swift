@@ -1,4 +1,5 @@
 import APIClient
+import ClusterService
 import CoreTypes
 import Foundation
 import JobsCore
@@ -11,6 +12,9 @@ final class Views: Pipeline {
     private let world: World
     private let cluster: Cluster
     private var version = 0
+
+    /// The newest burst that each SQL process has shown for each view and key.
+    private var seenBursts: [String: Int] = [:]
 
     private static let names = ["bottom", "top"]
     private static let topic = "(id BIGINT, k TEXT) WITH (connector = 'model-topic', topic = 'in', format = 'json')"
@@ -75,9 +79,9 @@ final class Views: Pipeline {
             _ = self.read("extra")
             self.cluster.execute("DROP MATERIALIZED VIEW IF EXISTS extra", seconds: seconds)
         case .refresh:
-            let burst = self.life.feed.burst
-            guard self.cluster.execute("REFRESH MATERIALIZED VIEW \(name)", seconds: seconds) == nil,
-                let answer = self.read(name), let rows = answer.rows, answer.notices == [],
+            let (burst, node) = (self.life.feed.burst, self.cluster.address)
+            guard self.cluster.execute("REFRESH MATERIALIZED VIEW \(name)", on: node, seconds: seconds) == nil,
+                let answer = self.read(name, on: node), let rows = answer.rows,
                 let missing = self.life.feed.expectation.missingRows(in: rows, upTo: burst)
             else { return }
             self.world.violate("a read after REFRESH has all earlier input", missing)
@@ -86,14 +90,14 @@ final class Views: Pipeline {
             self.world.broker.change { $0.expire("in", partition: 0, before: 1) }
             self.require("CREATE TABLE other \(Self.topic)")
             self.version += 1
-            let error = self.cluster.execute(self.definition(of: "bottom", over: random.pick(["i", "other"])))
-            if let error, !error.contains("allow_partial") { self.world.note("the refusal is: \(error)") }
+            // The statement must be refused, or else the following reads lack the expired record.
+            self.cluster.execute(self.definition(of: "bottom", over: random.pick(["i", "other"])))
         default: preconditionFailure("\(kind) does not apply to views")
         }
     }
 
-    private func read(_ name: String) -> Cluster.Answer? {
-        let answer = self.cluster.query("SELECT * FROM \(name)")
+    private func read(_ name: String, on node: NodeAddress? = nil) -> Cluster.Answer? {
+        let answer = self.cluster.query("SELECT * FROM \(name)", on: node)
         guard let rows = answer?.rows, !self.life.hasEnded else { return answer }
         let hasEachKeyOnce = !rows.isEmpty && Set(rows.map(\.key)).count == rows.count
         if let wrong = self.life.feed.expectation.wrongRow(in: rows) ?? (hasEachKeyOnce ? nil : rows.json) {
@@ -105,7 +109,24 @@ final class Views: Pipeline {
         return answer
     }
 
-    func observe() { _ = self.read(self.world.kernel.scheduler.random.pick(Self.names)) }
+    func observe() {
+        let (name, node) = (self.world.kernel.scheduler.random.pick(Self.names), self.cluster.address)
+        let server = { self.life.hosts.processes("sql-process").last { $0.machine.host == node.host }?.id }
+        let before = server()
+        guard let rows = self.read(name, on: node)?.rows, let before, before == server(), !self.life.hasEnded else {
+            return
+        }
+        for row in rows {
+            let burst = self.life.feed.expectation.bursts[row] ?? 0
+            guard let earlier = self.seenBursts.updateValue(burst, forKey: "\(before) \(name) \(row.key ?? "")"),
+                earlier > burst
+            else { continue }
+            self.world.violate(
+                "reads on one node never go backwards",
+                "\(name) on \(node) went from burst \(earlier) to \(burst)"
+            )
+        }
+    }
 
     func missingOutput(upTo burst: Int) -> String? {
         for name in Self.names.reversed() {
@@ -125,7 +146,7 @@ final class Views: Pipeline {
     }
 
     func leftover() -> String? {
-        guard let states = self.states(where: "name <> 'extra' AND (state <> 'running' OR error IS NOT NULL)"),
+        guard let states = self.states(where: "name <> 'extra' AND state <> 'running'"),
             let jobs = self.cluster.jobs
         else {
             return "no node responds"

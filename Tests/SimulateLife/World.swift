@@ -30,6 +30,7 @@ final class World: @unchecked Sendable {
         self.plan = plan
         self.isVerbose = isVerbose
         self.kernel = Kernel(seed: seed) { SimulatedCommand.run($0, results: $1) }
+        self.kernel.scheduler.timerMilliseconds = plan.timerMilliseconds
         self.home = self.kernel.process
         self.routes = Routes(self.kernel)
         self.broker = ModelServer(.simulation(self.routes))

@@ -29,7 +29,7 @@ package final class Network: @unchecked Sendable {
 
     package func cut(_ first: Machine, _ second: Machine) { self.cuts.append([first.number, second.number]) }
 
-    package func mend(_ first: Machine, _ second: Machine) {
+    package func restore(_ first: Machine, _ second: Machine) {
         if let index = self.cuts.firstIndex(of: [first.number, second.number]) { self.cuts.remove(at: index) }
     }
 

@@ -50,6 +50,9 @@ package final class Scheduler: @unchecked Sendable {
     /// The number of turns, which a watchdog outside the simulation may read.
     package let turnCount = Atomic(0)
 
+    /// The least delay of an event loop's timer; coarse timers spare most of the work of idle nodes.
+    package var timerMilliseconds: Int64 = 0
+
     /// A receiver of one line for each turn, with which two runs can be compared.
     package var trace: ((String) -> Void)?
 

@@ -49,7 +49,7 @@ final class SimulatedLoop: NIOSerialEventLoopExecutor, @unchecked Sendable {
             if let error { return promise.fail(error) }
             promise.assumeIsolatedUnsafeUnchecked().completeWith(Result(catching: task))
         }
-        self.scheduler.after(microseconds: delay.nanoseconds / 1_000) {
+        self.scheduler.after(microseconds: max(delay.nanoseconds / 1_000, self.scheduler.timerMilliseconds * 1_000)) {
             if self.timers[number] != nil { self.execute { self.finishTimer(number, nil) } }
         }
         return Scheduled(promise: promise) { self.post { self.finishTimer(number, .cancelled) } }

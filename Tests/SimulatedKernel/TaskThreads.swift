@@ -1,5 +1,8 @@
-import Glibc
 import Platform
+
+/// The function through which the Swift runtime passes jobs to the global executor, if it is set.
+@_silgen_name(raw: "swift_task_enqueueGlobal_hook")
+nonisolated(unsafe) var enqueueHook: (@convention(c) (_ job: UInt, _ original: UInt) -> Void)
 
 /// The threads of one process that replace Swift's global executor.
 final class TaskThreads: @unchecked Sendable {
@@ -11,11 +14,7 @@ final class TaskThreads: @unchecked Sendable {
 
     /// Makes each task run in the simulated process that starts or resumes it.
     static func install() {
-        typealias Hook = @convention(c) (_ job: UInt, _ original: UInt) -> Void
-        guard let hook = unsafe dlsym(nil, "swift_task_enqueueGlobal_hook") else {
-            preconditionFailure("this Swift runtime has no hook for its global executor")
-        }
-        unsafe hook.assumingMemoryBound(to: Hook.self).pointee = { job, _ in
+        unsafe enqueueHook = { job, _ in
             guard let kernel = OperatingSystem.simulated as? Kernel else { return }
             let threads = kernel.process.tasks ?? TaskThreads(kernel.scheduler)
             kernel.process.tasks = threads

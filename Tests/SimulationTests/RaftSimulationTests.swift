@@ -10,7 +10,7 @@ import Testing
     func `a group is safe during faults and makes progress after them`(seed: UInt64) {
         let run = RaftSimulationResult.run(seed: seed)
 
-        #expect(run.violation == nil, "replay with: make simulate SEED=\(seed)")
+        #expect(run.violation == nil, "replay with: make simulate-raft SEED=\(seed)")
         #expect(run.coverage.operationsDone > 0)
     }
 

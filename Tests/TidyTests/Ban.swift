@@ -22,6 +22,11 @@ struct Ban: Sendable, CustomStringConvertible {
 
     static let everywhere = ["Sources", "connectors"]
 
+    /// The code that the simulation of streams and views runs, and which must therefore not bypass it.
+    static let simulated = [
+        "Sources/Services/Jobs", "Sources/Services/SQL", "Sources/Runtime", "Sources/IO", "Sources/Program/ControlAPI",
+    ]
+
     /// The targets with a public API.
     static let published = [
         "Sources/Base/CoreTypes", "Sources/Base/WireFormat", "Sources/IO/ConnectorKit", "Sources/Simulation",
@@ -122,5 +127,18 @@ struct Ban: Sendable, CustomStringConvertible {
             instead: "a struct that holds the function",
             folders: everywhere
         ),
+        Ban(
+            text: "ContinuousClock",
+            pattern: #"\bContinuousClock(\.now|\()"#,
+            instead: "ContinuousClock.Instant.current",
+            folders: simulated
+        ),
+        Ban(
+            text: "Dispatch",
+            pattern: #"\bDispatch(Semaphore|Queue|Group)\b"#,
+            instead: "Wakeup or WorkThread",
+            folders: simulated
+        ),
+        Ban(text: "NIOThreadPool", pattern: #"\bNIOThreadPool\b"#, instead: "BlockingThreads", folders: simulated),
     ]
 }

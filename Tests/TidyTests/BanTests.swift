@@ -38,6 +38,12 @@ import Testing
         }
     }
 
+    @Test func `simulated code takes its mutex from Locks`() throws {
+        for file in try SourceFile.swift(in: Ban.simulated) where file.lines.contains(where: { $0.code.has("Mutex") }) {
+            #expect(file.lines.contains { $0.code.hasSuffix("import Locks") }, "\(file.path) must import Locks")
+        }
+    }
+
     @Test func `unchecked concurrency has a comment that explains why it is safe`() throws {
         for file in try SourceFile.swift(in: Ban.everywhere) {
             for (index, line) in file.lines.enumerated()

@@ -39,8 +39,10 @@ package struct Bucket: ModelState {
     }
 
     /// The URL of each upload that has been neither completed nor aborted.
+    ///
+    /// An upload without parts is omitted, because a late request can start one after its writer has ended.
     package var unfinishedUploads: [String] {
-        (try? BucketContents(self, root: "", now: 0, marker: "").uploads(prefix: "").wait().map(\.key)) ?? []
+        self.stored.filter { $0.key.contains(BucketContents.hiddenMark) && !$0.value.bytes.isEmpty }.keys.sorted()
     }
 }
 

@@ -24,7 +24,11 @@ struct LineFile: ~Copyable {
         self.lineLimit = lineLimit
         self.isOwned = !isStandardInput
         self.descriptor = isStandardInput ? STDIN_FILENO : PathCalls.open(path, O_RDONLY | O_CLOEXEC)
-        guard self.descriptor >= 0 else { throw EnvironmentError.last("read '\(path)'") }
+        if OperatingSystem.simulated != nil, let bytes = try WholeFile.read(path, byteLimit: .max) {
+            self.block = bytes
+            self.isAtEnd = true
+        }
+        guard self.descriptor >= 0 || self.isAtEnd else { throw EnvironmentError.last("read '\(path)'") }
     }
 
     deinit {
