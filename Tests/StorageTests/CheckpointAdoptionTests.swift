@@ -36,6 +36,17 @@ import Testing
         #expect(try target.store.lineage { "second" } == "first")
     }
 
+    @Test func `a copy of damaged counts is still known to be damaged`() throws {
+        var random = SplitMix64(seed: 1)
+        let source = try StoreWorld([TestState.random(1, &random)])
+        try source.disk.createFile("state/job/checkpoint-1/counts").append(Array("garbage".utf8))
+        let target = try StoreWorld([])
+
+        try target.store.adopt(1, from: source.store)
+
+        #expect(target.store.hasDamagedCounts(of: 1))
+    }
+
     /// Crashes the adopting machine at every disk operation.
     @Test(arguments: 0..<UInt64(8))
     func `an interrupted copy leaves no partial checkpoint, and can be repeated`(seed: UInt64) throws {

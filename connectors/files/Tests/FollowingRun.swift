@@ -1,6 +1,6 @@
 import ConnectorKit
 import CoreTypes
-import Synchronization
+import Locks
 
 @testable import FilesConnector
 

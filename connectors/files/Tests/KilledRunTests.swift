@@ -1,6 +1,6 @@
 import ConnectorKit
 import Foundation
-import Synchronization
+import Locks
 import Testing
 
 @testable import FilesConnector

@@ -1,5 +1,6 @@
 internal import ConnectorKit
 private import Environment
+internal import Glibc
 private import Platform
 
 /// A file without a name, which disappears even if the process is killed.
@@ -17,12 +18,12 @@ final class ScratchFile: @unchecked Sendable {
     }
 
     private static func failure(_ error: EnvironmentError) -> ConnectorError {
-        let isUsers = error.reason == .notFound || error.reason == .notPermitted
+        let isUsers = [.notFound, .notPermitted, .other(code: ENOTDIR), .other(code: EFBIG)].contains(error.reason)
         return ConnectorError(isUsers ? .user : .external, retry: .never, "\(error)", cause: error)
     }
 
     func append(_ bytes: [UInt8]) throws(ConnectorError) -> Range<Int> {
-        do { try self.file.append(bytes) } catch { throw Self.failure(error) }
+        do { try self.file.write(bytes, at: Int64(self.byteCount)) } catch { throw Self.failure(error) }
         self.byteCount += bytes.count
         return self.byteCount - bytes.count..<self.byteCount
     }

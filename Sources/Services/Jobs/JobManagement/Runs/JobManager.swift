@@ -268,7 +268,7 @@ package final class JobManager: NodeService {
         if needsNewReports { self.askForMemory().wait(milliseconds: Self.memoryMilliseconds) }
         if isDue, !needsNewReports { self.askForMemory() }
         // More jobs may have arrived during the wait.
-        for job in self.state.withLock({ $0.scheduler.unreadJobs }) {
+        for job in needsNewReports ? self.state.withLock({ $0.scheduler.unreadJobs }) : unknown {
             let content = self.runner.content(of: job.program)
             self.state.withLock { $0.scheduler.note(content, of: job.id) }
         }
@@ -356,7 +356,14 @@ package final class JobManager: NodeService {
     package func received(_ message: [UInt8], from node: ReplicaID) {
         switch WorkerMessage(message) {
         case .order(let order):
-            self.node.post { self.accept(order, from: node, on: $0) }
+            let enqueue: @Sendable (Bool) -> Void = { isClusterMixed in
+                var order = order
+                order.isClusterMixed = isClusterMixed
+                self.workers.add(order, from: node)
+                self.wakeup.signal()
+            }
+            // If the versions stay unknown, the manager repeats its command.
+            self.node.post { if order.isEnd { enqueue(false) } else { self.workers.versions.check(on: $0, enqueue) } }
         case .event(let worker, let end): self.workers.heard(of: worker, end: end)
         case nil: break
         }
@@ -398,21 +405,5 @@ package final class JobManager: NodeService {
             JobRequestResponder.Managed(runs: $0.runs, waiting: $0.scheduler.waiting, catalog: $0.scheduler.catalog)
         }
         self.requests.reply(request, managed) { reply($0.bytes) }
-    }
-}
-
-extension JobManager {
-    /// Queues the command for a worker, once it is known which formats that worker may write.
-    private func accept(_ order: WorkerProcessCommand, from manager: ReplicaID, on node: isolated ClusterNode) {
-        let enqueue: @Sendable (Int) -> Void = { version in
-            var order = order
-            order.isClusterMixed = version < JobCatalog.sharesVersion
-            self.workers.add(order, from: manager)
-            self.wakeup.signal()
-        }
-        let version = node.version(of: .jobs)
-        guard version < JobCatalog.sharesVersion, !order.isEnd else { return enqueue(version) }
-        // A restarted node may not know the versions yet. If no leader replies, the manager repeats its command.
-        Task { if let confirmed = try? await node.confirmedVersion(of: .jobs) { enqueue(confirmed) } }
     }
 }

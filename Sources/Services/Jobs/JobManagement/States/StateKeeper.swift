@@ -203,7 +203,7 @@ final class StateKeeper: Sendable {
                 try store.adopt(checkpoint.number, from: other)
                 isHeld = true
                 // The counts record the losses of a stream, so another copy is tried if these were damaged.
-                if checkpoint.holders.count == 1 || !other.hasDamagedCounts(of: checkpoint.number) { return }
+                if !store.hasDamagedCounts(of: checkpoint.number) { return }
             } catch {
                 problem = error
             }

@@ -43,7 +43,6 @@ final class ClusterWorkers: Sendable {
 
         /// Whether this node is shutting down.
         var isStopping = false
-        var isClusterMixed = true
     }
 
     private struct CommandedWorker {
@@ -80,6 +79,7 @@ final class ClusterWorkers: Sendable {
     let host: String
     let logs: WorkerLogs
     let placements = StreamPlacements()
+    let versions = ClusterVersions()
     let commits: CheckpointCommits
     let memory: WorkerMemory
     private let state: Mutex<State>
@@ -146,9 +146,9 @@ final class ClusterWorkers: Sendable {
     ///
     /// `onEvent` is called when a node reports a different count.
     func askForSlots(onEvent: @escaping @Sendable () -> Void) {
+        self.node.post { self.versions.check(on: $0) { _ in } }
         for target in self.nodes.map(\.id) {
             self.node.post { node in
-                self.state.withLock { $0.isClusterMixed = node.version(of: .jobs) < JobCatalog.sharesVersion }
                 node.ask(NodeRequest.slots.bytes, of: target, .jobs, milliseconds: Self.slotMilliseconds) { result in
                     guard let bytes = try? result.get() else { return }
                     var count: Int?
@@ -164,7 +164,7 @@ final class ClusterWorkers: Sendable {
     }
 
     /// Whether some node ran an earlier release at the last request for slots.
-    var isClusterMixed: Bool { self.state.withLock { $0.isClusterMixed } }
+    var isClusterMixed: Bool { self.versions.isMixed }
 
     private static let slotMilliseconds: Int64 = 1_000
 

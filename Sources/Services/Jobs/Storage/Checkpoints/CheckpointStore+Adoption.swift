@@ -64,6 +64,12 @@ extension DiskCheckpointStore {
                     try self.adoptOutbox(name, manifest, from: source)
                 }
             }
+            // An empty file keeps the damage visible, whereas a missing one would mean that there were no counts.
+            if manifest.counts == nil, source.hasDamagedCounts(of: number),
+                self.table(Self.countsName, of: number) == nil
+            {
+                _ = try self.disk.createFile(replacing: "\(self.path(number))/\(Self.countsName)")
+            }
             try self.writeManifest(manifest)
         } catch {
             throw .disk(error)

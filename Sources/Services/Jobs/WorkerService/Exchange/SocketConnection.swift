@@ -71,20 +71,23 @@ final class SocketConnection: ExchangeConnection, ByteSource {
 /// Isolation: any thread. ``close()`` must not be called from one of the reading threads.
 final class SocketThreads: Sendable {
     private final class Reader: Sendable {
+        let number: Int
         let socket: StreamSocket
         let thread = Mutex<PinnedThreads?>(nil)
 
-        init(_ socket: StreamSocket) {
+        init(_ socket: StreamSocket, number: Int) {
+            self.number = number
             self.socket = socket
         }
     }
 
     private struct State {
-        var open: [Reader] = []
+        var open: [Int: Reader] = [:]
         var isClosed = false
     }
 
     private let state = Mutex(State())
+    private let readerCount = Atomic(0)
 
     /// The maximum number of connections.
     ///
@@ -111,10 +114,10 @@ final class SocketThreads: Sendable {
         makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
     ) {
-        let reader = Reader(socket)
+        let reader = Reader(socket, number: self.readerCount.wrappingAdd(1, ordering: .relaxed).newValue)
         let isTaken = self.state.withLock { state in
             guard !state.isClosed, state.open.count < Self.limit else { return false }
-            state.open.append(reader)
+            state.open[reader.number] = reader
             return true
         }
         guard isTaken else {
@@ -141,14 +144,14 @@ final class SocketThreads: Sendable {
 
     private func remove(_ reader: Reader) {
         reader.socket.close()
-        self.state.withLock { $0.open.removeAll { $0 === reader } }
+        self.state.withLock { $0.open[reader.number] = nil }
     }
 
     /// Closes all connections and waits for their threads.
     func close() {
         let open = self.state.withLock { state in
             state.isClosed = true
-            return state.open
+            return state.open.values.map { $0 }
         }
         for reader in open { reader.socket.close() }
         for reader in open { reader.thread.withLock { $0 = nil } }

@@ -34,7 +34,8 @@ final class ViewFollower: Sendable {
 
     /// The node's count of changes, which is nil while a request for it is outstanding.
     private let changeCount = Mutex<[UInt8]?>([])
-    private let waiters = Mutex<[Wakeup]>([])
+    private let waiters = Mutex<[Int: Wakeup]>([:])
+    private let waiterCount = Atomic(0)
     private let wakeup = Wakeup()
     private let loaders = (0..<4).map { _ in Wakeup() }
 
@@ -67,8 +68,9 @@ final class ViewFollower: Sendable {
         until check: () throws(QueryError) -> Value?
     ) throws(QueryError) -> Value {
         let wakeup = Wakeup()
-        self.waiters.withLock { $0.append(wakeup) }
-        defer { self.waiters.withLock { $0.removeAll { $0 === wakeup } } }
+        let number = self.waiterCount.wrappingAdd(1, ordering: .relaxed).newValue
+        self.waiters.withLock { $0[number] = wakeup }
+        defer { self.waiters.withLock { $0[number] = nil } }
         while true {
             if let value = try check() { return value }
             if cancellation.isCancelled { throw .cancelled }
@@ -96,7 +98,7 @@ final class ViewFollower: Sendable {
         }
     }
 
-    private func notifyWaiters() { for wakeup in self.waiters.withLock({ $0 }) { wakeup.signal() } }
+    private func notifyWaiters() { for wakeup in self.waiters.withLock({ $0 }).values { wakeup.signal() } }
 
     // MARK: Rounds
 
