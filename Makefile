@@ -526,14 +526,14 @@ oracle: setup    ## Compare interpreter, VM and kernels on generated programs (P
 given = $(if $(filter-out file undefined,$(origin $(1))),$($(1)))
 LIFE_OPTIONS = --first $(SEED) $(if $(SHAPE),--shape $(SHAPE)) $(if $(FAULT),--fault $(FAULT))
 
-simulate: simulator ## Simulate SEEDS=500 lives of streams and views from SEED; SEED=42 alone prints one life (EVENTS=3,7 SHAPE=views)
+simulate: simulator ## Simulate SEEDS=500 life cycles of streams and views from SEED; SEED=42 alone prints one (EVENTS=3,7 SHAPE=views)
 	$(SIMULATE_LIFE) $(LIFE_OPTIONS) $(if $(EVENTS),--events $(EVENTS)) \
 		$(if $(call given,SEEDS),--seeds $(SEEDS),$(if $(call given,SEED),--show))
 
 mutants: simulator ## Restore twelve corrected faults of streams and views, and require that 1,000 seeds find ten (FAULT=COMMIT selects one)
 	$(SIMULATE_LIFE) $(LIFE_OPTIONS) --seeds 1000 --mutants 10
 
-simulate-coverage: setup ## Measure which lines of the life cycle's shells SEEDS=60 simulated lives reach
+simulate-coverage: setup ## Measure which lines of the life cycle's shells SEEDS=60 simulated life cycles reach
 	WEIR_BUILD=test WEIR_COVERAGE=1 scripts/swift-build -c release --scratch-path .build-coverage --product simulatelife
 	scripts/simulate-life .build-coverage/release/simulatelife $(LIFE_OPTIONS) --seeds $(or $(call given,SEEDS),60) --coverage
 

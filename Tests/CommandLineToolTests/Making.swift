@@ -1,6 +1,6 @@
 import CoreTypes
 import Foundation
-import Synchronization
+import Locks
 
 @testable import CommandLineTool
 @testable import JobsCore

@@ -1,10 +1,10 @@
 import APIClient
 import ClusterService
 import Foundation
+import Locks
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
-import Synchronization
 import ServingService
 import Testing
 

@@ -1,7 +1,7 @@
 import APIClient
 import Foundation
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import ControlAPI

@@ -2,9 +2,9 @@ import APIClient
 import ClusterService
 import ConnectorCatalog
 import Foundation
+import Locks
 import Platform
 import ProgramRuntime
-import Synchronization
 import Testing
 
 @testable import ControlAPI

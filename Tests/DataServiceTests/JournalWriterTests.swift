@@ -1,8 +1,8 @@
 import ClusterService
 import DataCore
 import FluentSyntax
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import DataService

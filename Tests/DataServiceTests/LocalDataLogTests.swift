@@ -1,6 +1,6 @@
 import DataCore
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import DataService

@@ -3,8 +3,8 @@ import Engine
 import Environment
 import FluentSyntax
 import Foundation
+import Locks
 import Simulation
-import Synchronization
 import Testing
 
 @testable import EventualCore

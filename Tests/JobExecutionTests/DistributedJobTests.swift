@@ -1,13 +1,13 @@
 import ConnectorKit
-import JobsCore
 import CoreTypes
 import Engine
 import EngineTestKit
 import Environment
-import JobPlan
 import JobExecution
+import JobPlan
+import JobsCore
+import Locks
 import Platform
-import Synchronization
 import Testing
 import WorkerService
 

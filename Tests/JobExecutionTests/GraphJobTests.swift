@@ -3,8 +3,8 @@ import EngineTestKit
 import Environment
 import JobExecution
 import JobsCore
+import Locks
 import Platform
-import Synchronization
 import Testing
 import WorkerService
 

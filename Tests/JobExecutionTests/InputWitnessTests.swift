@@ -1,6 +1,6 @@
 import ConnectorKit
+import Locks
 import Storage
-import Synchronization
 import Testing
 import WorkerService
 

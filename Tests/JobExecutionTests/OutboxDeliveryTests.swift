@@ -1,7 +1,7 @@
 import ConnectorKit
 import Foundation
+import Locks
 import Platform
-import Synchronization
 import Testing
 import WorkerService
 

@@ -1,8 +1,8 @@
 import ConnectorKit
 import Environment
+import Locks
 import Platform
 import Storage
-import Synchronization
 import Testing
 
 @testable import JobExecution

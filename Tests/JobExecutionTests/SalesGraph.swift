@@ -2,7 +2,7 @@ import ConnectorKit
 import CoreTypes
 import EngineTestKit
 import JobsCore
-import Synchronization
+import Locks
 import WireFormat
 import WorkerService
 

@@ -1,8 +1,8 @@
-import JobsCore
 import Environment
 import JobExecution
+import JobsCore
+import Locks
 import Platform
-import Synchronization
 import WorkerService
 
 /// A launcher that runs workers as threads of the test process.

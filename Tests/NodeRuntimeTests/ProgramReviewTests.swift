@@ -1,6 +1,6 @@
 import ConnectorCatalog
 import JobsCore
-import Synchronization
+import Locks
 import Testing
 
 @testable import JobManagement

@@ -1,6 +1,6 @@
 import Environment
 import Glibc
-import Synchronization
+import Locks
 import Testing
 
 @testable import Platform

@@ -1,6 +1,6 @@
 import FluentSyntax
 import JobExecution
-import Synchronization
+import Locks
 import Testing
 
 @testable import ProgramRuntime

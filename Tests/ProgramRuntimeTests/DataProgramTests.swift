@@ -3,8 +3,8 @@ import DataService
 import Engine
 import FluentSyntax
 import JobExecution
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import ProgramRuntime

@@ -4,8 +4,8 @@ import CoreTypes
 import FluentSyntax
 import JobExecution
 import JobsCore
+import Locks
 import RaftKV
-import Synchronization
 import Testing
 
 @testable import ClusterService

@@ -1,8 +1,8 @@
 import DataService
 import FluentSyntax
 import JobExecution
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import ProgramRuntime

@@ -1,5 +1,5 @@
 import CoreTypes
-import Synchronization
+import Locks
 import Testing
 
 @testable import RowState

@@ -48,7 +48,7 @@ extension ClusterStreams {
         self.world.pause(random.next(in: 0..<random.pick([40, 150])))
         self.cancel { _ in true }
         // A job that is cancelled before its next worker starts has no result, and therefore no health.
-        guard let result = self.cluster.job(job.id)?.result else { return }
+        guard let result = self.cluster.job(job.id)?.result, !self.world.hasLostCounts else { return }
         guard result.health?.warnings.contains(where: { $0.kind == .rejectedRecords }) == true else {
             self.world.violate("a cancelled job still reports its dropped records", result.json)
         }

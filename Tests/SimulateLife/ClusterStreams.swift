@@ -94,7 +94,9 @@ final class ClusterStreams: Pipeline {
     }
 
     private func checkStatus(of job: JobDocument) {
-        if !self.isEdited, let warning = job.health?.warnings.first(where: { $0.kind == .mismatch }) {
+        if !self.isEdited, !self.world.hasLostCounts,
+            let warning = job.health?.warnings.first(where: { $0.kind == .mismatch })
+        {
             self.world.violate("a field that a checkpoint has seen is not missing", warning.line)
         }
         let outage = job.restarts?.reasons.first {
@@ -145,6 +147,7 @@ final class ClusterStreams: Pipeline {
                 self.world.reached.insert("late records in a chain")
                 if rows.contains(where: { expectation.bursts[$0] ?? 0 >= burst }) { problem = nil }
             }
+            if Set(rows).count < rows.count { problem = "a row appears twice" }
             if rows.isEmpty { problem = "there is no output" }
             if let problem { problems.append("\(problem); \(job.id) has \(job.health.json)") }
         }
@@ -157,13 +160,16 @@ final class ClusterStreams: Pipeline {
         guard let jobs = self.cluster.jobs?.filter({ !$0.hasEnded }), jobs.count == self.programs.count else {
             return "the open jobs are not those of the programs"
         }
-        var lasting: [HealthWarning.Kind] = self.isEdited ? [.changedDefinitions, .mismatch] : []
+        var lasting: [HealthWarning.Kind] =
+            self.isEdited || self.world.hasLostCounts ? [.changedDefinitions, .mismatch] : []
         lasting += (self.hasLateRecords ? [.lateRecords] : []) + (self.world.plan.skipsErrors ? [.rejectedRecords] : [])
         for job in jobs {
             self.checkStatus(of: job)
             guard let health = job.health, job.isStopping != true else { return "\(job.id) is not running" }
             if let problem = health.leftover(except: lasting) ?? self.cluster.obsoleteShare(of: job) { return problem }
-            if self.world.plan.skipsErrors, !health.warnings.contains(where: { $0.kind == .rejectedRecords }) {
+            if self.world.plan.skipsErrors, !self.world.hasLostCounts,
+                !health.warnings.contains(where: { $0.kind == .rejectedRecords })
+            {
                 return "the rejected record is forgotten: \(health.json)"
             }
         }

@@ -21,6 +21,9 @@ final class World: @unchecked Sendable {
 
     /// The failpoints, events and accepted failures that have occurred, which the report of many seeds counts.
     var reached: Set<String> = []
+
+    /// Whether a stream has warned that it has lost the counts of its records.
+    private(set) var hasLostCounts = false
     private let isVerbose: Bool
 
     /// The time within which an expectation must be met once the faults have ended.
@@ -39,6 +42,7 @@ final class World: @unchecked Sendable {
         ConnectorCatalog.add([TopicConnector(self.broker), DatabaseConnector(self.database)])
         ConnectorCatalog.substituteStores { BucketStores(self.bucket, $0) }
         self.kernel.onErrors = { bytes, process in
+            if bytes.text.contains("are damaged, so the totals start at zero") { self.hasLostCounts = true }
             // A node repeats the messages of its children.
             if process.parent == nil || plan.shape == .local { self.note("  \(process): \(bytes.text.trimmed)") }
         }

@@ -1,9 +1,9 @@
 import ConnectorKit
-import JobsCore
 import CoreTypes
 import Engine
+import JobsCore
+import Locks
 import Platform
-import Synchronization
 
 @testable import WorkerService
 

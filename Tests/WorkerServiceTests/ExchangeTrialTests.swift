@@ -1,5 +1,5 @@
+import Locks
 import Platform
-import Synchronization
 import Testing
 import WorkerService
 

@@ -1,7 +1,7 @@
 import JobsCore
+import Locks
 import Platform
 import SecureChannels
-import Synchronization
 import WireFormat
 
 @testable import WorkerService

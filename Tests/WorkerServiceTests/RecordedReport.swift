@@ -1,10 +1,10 @@
 import ConnectorKit
-import JobsCore
 import CoreTypes
 import Engine
 import EngineTestKit
 import JobPlan
-import Synchronization
+import JobsCore
+import Locks
 
 @testable import WorkerService
 

@@ -1,7 +1,7 @@
 import ConnectorKit
 import Engine
+import Locks
 import Platform
-import Synchronization
 import Testing
 
 @testable import WorkerService

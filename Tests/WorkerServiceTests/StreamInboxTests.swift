@@ -1,7 +1,7 @@
 import CoreTypes
 import Engine
+import Locks
 import Platform
-import Synchronization
 import Testing
 import WireFormat
 
