@@ -70,22 +70,10 @@ package final class SinkLayouts: Sendable {
         "\(Self.mark)\t\(subject)\t\(position)\t\(name)"
     }
 
-    package static func isEntry(_ text: String) -> Bool { text.hasPrefix(Self.mark) }
+    package var lists: [String: [String]] { self.state.withLock { $0.lists } }
 
-    /// The contents of the lists, each with its position, in the form that ``restore(_:)`` accepts.
-    package var entries: [String: Int64] {
-        var entries: [String: Int64] = [:]
-        for (subject, list) in self.state.withLock({ $0.lists }) {
-            for (position, name) in list.enumerated() { entries[Self.entry(subject, position, name)] = Int64(position) }
-        }
-        return entries
-    }
-
-    /// Replaces the lists with those of a checkpoint, ignoring keys that are not entries.
-    package func restore(_ entries: [String: Int64]) {
-        self.state.withLock { ($0.lists, $0.conflict) = ([:], nil) }
-        for (entry, _) in entries.sorted(by: { $0.value < $1.value }) { _ = self.accept(entry) }
-    }
+    /// Replaces the lists with those of a checkpoint.
+    package func restore(_ lists: [String: [String]]) { self.state.withLock { ($0.lists, $0.conflict) = (lists, nil) } }
 
     func forward(to send: @escaping @Sendable (String) -> Void) { self.state.withLock { $0.send = send } }
 

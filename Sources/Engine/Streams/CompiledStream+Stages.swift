@@ -157,10 +157,6 @@ extension CompiledStream {
         return "\(self.graph.stages[stage].name)<\(self.graph.name(of: edge.producer))"
     }
 
-    /// The ID of a special watermark entry, which marks a checkpoint in which finished stages have discarded their
-    /// state.
-    package static let discardedID = "(finished)"
-
     /// The prefix of the IDs that ``channelsID(before:)`` returns.
     package static let channelsPrefix = "channels/"
 

@@ -63,7 +63,7 @@ package final class BatchRecorder: Sendable {
         self.state.withLock { $0.hasState = hasCheckpoints || self.options.beginning != nil }
         guard !hasCheckpoints else { return }
         for manifest in try self.options.savepointManifests(of: self.streams) {
-            for line in manifest.stageWatermarks.keys.filter(BatchLedger.isLine).sorted() { try self.record(line) }
+            for line in manifest.ledgerLines { try self.record(line) }
         }
     }
 
@@ -89,7 +89,7 @@ package final class BatchRecorder: Sendable {
                 if let bytes = try WholeFile.read(path, byteLimit: CheckpointManifest.byteLimit) {
                     self.merge(String(decoding: bytes, as: UTF8.self).split(separator: "\n").map { String($0) })
                 } else if let number, let manifest = try? store.manifest(number) {
-                    self.merge(manifest.stageWatermarks.keys.sorted())
+                    self.merge(manifest.ledgerLines)
                 }
             } catch {
                 throw ConnectorError(.external, retry: .never, "\(error)")

@@ -29,14 +29,8 @@ extension StreamJob {
     /// Creates the local or distributed execution that runs the stream's subtasks.
     func makeExecution(endpoints: StreamEndpoints, begin: StreamStart, output: SharedOutput) -> any StreamExecution {
         var begin = begin
-        if begin.stageWatermarks.keys.contains(where: { SinkLayouts.isEntry($0) || BatchLedger.isLine($0) }) {
-            self.addMissingPorts(to: &begin.stageWatermarks, at: begin.watermark)
-            // The groups that determined a layout no longer exist if their state is dropped.
-            if begin.state?.lost.isEmpty == false {
-                begin.stageWatermarks = begin.stageWatermarks.filter { !SinkLayouts.isEntry($0.key) }
-            }
-        }
-        self.stream.warnings?.layouts.restore(begin.stageWatermarks)
+        if let manifest = begin.state?.manifest { begin.stageWatermarks = self.ports(of: manifest) }
+        self.stream.warnings?.layouts.restore(begin.state?.sinkLayouts ?? [:])
         guard let distribution = self.distribution else {
             return StreamWorker(
                 stream: self.stream,
@@ -82,21 +76,18 @@ extension StreamJob {
             }
     }
 
-    /// Stores the sink layouts and the batch ledger as stage watermarks, where earlier versions accept unknown names.
+    /// Stores the sink layouts and the batch ledger, and chooses the encoding, which is the old one for a savepoint.
     func addEntries(to manifest: inout CheckpointManifest, hasForgottenSplits: Bool) {
-        var entries = self.stream.warnings?.layouts.entries ?? [:]
-        for line in self.options.batches?.ledger.lines ?? [] { entries[line] = 0 }
-        if hasForgottenSplits { entries[CheckpointManifest.forgottenEntry] = 0 }
-        guard !entries.isEmpty else { return }
-        self.addMissingPorts(to: &manifest.stageWatermarks, at: manifest.watermark)
-        manifest.stageWatermarks.merge(entries) { $1 }
+        manifest.usesSections = CheckpointFormats.hasSections && !manifest.isSavepoint
+        manifest.sinkLayouts = self.stream.warnings?.layouts.lists ?? [:]
+        manifest.ledgerLines = self.options.batches?.ledger.lines ?? []
+        manifest.hasForgottenSplits = hasForgottenSplits
+        manifest.stageWatermarks = self.ports(of: manifest)
     }
 
-    /// Lists the common watermark for each stage of a chain, because it is implied only if there are no entries at all.
-    private func addMissingPorts(to watermarks: inout [String: Int64], at watermark: Int64) {
-        guard !self.stream.isDataflow else { return }
-        let ports = (0..<self.stream.stageCount).map { (self.stream.channelsID(before: $0), watermark) }
-        watermarks.merge(ports) { known, _ in known }
+    private func ports(of manifest: CheckpointManifest) -> [String: Int64] {
+        let count = self.stream.isDataflow ? 0 : self.stream.stageCount
+        return manifest.watermarks(ofChain: (0..<count).map { self.stream.channelsID(before: $0) })
     }
 
     /// Stops the worker processes, and waits for them to exit if this process can observe their exit.

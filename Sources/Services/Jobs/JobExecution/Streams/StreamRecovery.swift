@@ -101,7 +101,7 @@ struct StreamRecovery {
                     return
                 }
                 var lost = Self.lostOperators(manifest, job)
-                if job.options.allowsDrop, manifest.stageWatermarks[CompiledStream.discardedID] != nil {
+                if job.options.allowsDrop, manifest.hasDiscardedState {
                     lost = manifest.operators.keys.sorted()
                 }
                 try CheckpointVerification(manifest, of: store).run()
@@ -112,7 +112,6 @@ struct StreamRecovery {
                     isContinued: isOwn && job.hasLayout(of: manifest)
                 )
                 self.start.watermark = manifest.watermark
-                self.start.stageWatermarks = manifest.stageWatermarks
                 self.manifest = manifest
                 let changes =
                     [Self.changedDefinitions(manifest, job, lost: lost), Self.addedOperators(manifest, job)]
@@ -122,6 +121,9 @@ struct StreamRecovery {
                 if !damages.isEmpty {
                     self.note = "resumed from checkpoint \(number): \(damages.joined(separator: "; "))"
                 }
+                return
+            } catch .unsupported(let reason) {
+                self.problem = ConnectorError(.user, retry: .never, reason)
                 return
             } catch {
                 damages.append("checkpoint \(number): \(error)")
@@ -238,7 +240,7 @@ struct StreamRecovery {
         guard sources.hasReadSnapshot(at: Dictionary(manifest.splits.map { ($0.name, $0.position) }) { $1 }) else {
             return nil
         }
-        let isDiscarded = job.options.allowsDrop && manifest.stageWatermarks[CompiledStream.discardedID] != nil
+        let isDiscarded = job.options.allowsDrop && manifest.hasDiscardedState
         let kept = isDiscarded || manifest.job != job.stream.name ? [:] : manifest.operators
         let shapes = job.stream.operatorShapes
         let empty = shapes.filter { kept[$0.key] != $0.value }.keys.sorted()

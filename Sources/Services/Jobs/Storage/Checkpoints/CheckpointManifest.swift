@@ -107,7 +107,6 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// The input watermark of each stage, by channel name.
     ///
     /// In version 2, it is empty if no stage was ahead of another. In version 3, it has an entry for each port.
-    /// Names that start with `(layout)` belong to `SinkLayouts`, and those with `(batch)` to `BatchLedger`.
     package var stageWatermarks: [String: Int64] = [:]
     package var splits: [SplitProgress] = []
 
@@ -122,6 +121,11 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// Each owner's pieces are listed in restore order.
     package var pieces: [Piece] = []
     package var deliveries: [Delivery] = []
+
+    var sections: [ManifestSection: [[String]]] = [:]
+
+    /// Whether the facts that have an old encoding are written as sections too, which 0.5.0 cannot read.
+    package var usesSections = false
 
     /// The shares that the workers have written, which the log records instead of ``text``.
     package var shares: [CheckpointShare] = []
@@ -156,6 +160,9 @@ package struct ManifestError: Error, Hashable, Sendable, CustomStringConvertible
     package let line: Int
     package let reason: String
 
+    /// Whether the manifest is intact, but needs a later release.
+    var isUnsupported = false
+
     package var description: String { "line \(self.line) of the manifest: \(self.reason)" }
 }
 
@@ -176,7 +183,7 @@ extension CheckpointManifest {
         for (id, shape) in self.operators.sorted(by: { $0.key < $1.key }) {
             lines.append("operator \(Self.escaped(id)) \(Self.escaped(shape))")
         }
-        for (stage, watermark) in self.stageWatermarks.sorted(by: { $0.key < $1.key }) {
+        for (stage, watermark) in self.storedStages.sorted(by: { $0.key < $1.key }) {
             lines.append("stage \(Self.escaped(stage)) \(watermark)")
         }
         for split in self.splits {
@@ -200,7 +207,7 @@ extension CheckpointManifest {
         for delivery in self.deliveries {
             lines.append("delivery \(Self.escaped(delivery.sink)) \(delivery.subtask) \(Self.escaped(delivery.token))")
         }
-        let body = lines.joined(separator: "\n") + "\n"
+        let body = (lines + self.sectionLines).joined(separator: "\n") + "\n"
         return body + "end \(String(Self.hash(body.utf8), radix: 16))\n"
     }
 
@@ -239,6 +246,14 @@ extension CheckpointManifest {
                 throw ManifestError(line: index + 1, reason: "'\(text)' is not a valid entry")
             }
         }
+        if let unknown = self.sections.keys.filter({ !$0.isReadable }).min(by: { $0.heading < $1.heading }) {
+            throw ManifestError(
+                line: (lines.firstIndex { $0.starts(with: unknown.heading.utf8) } ?? 0) + 1,
+                reason: "it requires version \(unknown.version) of the section '\(unknown.name)', which this release "
+                    + "of Weir cannot read; use the release that wrote it, or a later one",
+                isUnsupported: true
+            )
+        }
         guard self.number > 0, self.parallelism > 0 else {
             throw ManifestError(line: lines.count, reason: "the checkpoint number or the parallelism is missing")
         }
@@ -274,7 +289,8 @@ extension CheckpointManifest {
             self.operators[id] = shape
         case ("stage", 3):
             guard let stage = Self.unescaped(fields[1]), let watermark = numbers[2] else { return false }
-            self.stageWatermarks[stage] = watermark
+            self.takeStage(stage, watermark)
+        case ("section", 4...): return self.takeSection(fields)
         case ("split", _): return self.takeSplit(fields)
         case ("settled", 3):
             guard let count = numbers[1], count > 0, let sum = numbers[2] else { return false }

@@ -13,7 +13,7 @@ extension DiskCheckpointStore {
             $0 == CheckpointManifest.plannerOwner || $0.hasPrefix(CheckpointManifest.catalogPrefix)
         }
         try self.write(manifest.fingerprints, as: Self.fingerprintsName, of: manifest.number, isDurable: isNeeded)
-        try self.write(manifest.counts, as: Self.countsName, of: manifest.number, isDurable: true)
+        try self.write(manifest.storedCounts, as: Self.countsName, of: manifest.number, isDurable: true)
     }
 
     private func write(

@@ -10,13 +10,15 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
     case damaged(String, String)
     /// The operation failed for the given reason, for example because the state to be checkpointed could not be read.
     case state(String)
+    /// The checkpoint is intact but needs a later release, so an older checkpoint must not take its place.
+    case unsupported(String)
 
     package var description: String {
         switch self {
         case .disk(let error): error.description
         case .damaged(let path, let reason):
             "cannot use the checkpoint file '\(path)': \(reason); an older checkpoint may still be intact"
-        case .state(let reason): reason
+        case .state(let reason), .unsupported(let reason): reason
         }
     }
 }
@@ -263,7 +265,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     package func storedManifest(_ number: Int64, toResume: Bool = true) throws(CheckpointError) -> CheckpointManifest {
         var manifest = try self.manifest(number, onlyBlobs: false)
         if toResume { manifest.fingerprints = self.table(Self.fingerprintsName, of: number) }
-        manifest.counts = self.table(Self.countsName, of: number)
+        manifest.takeCounts(self.table(Self.countsName, of: number))
         return manifest
     }
 
@@ -280,6 +282,8 @@ package struct DiskCheckpointStore: CheckpointStore {
                 throw CheckpointError.damaged(path, "it is the manifest of another checkpoint")
             }
             return manifest
+        } catch let error as ManifestError where error.isUnsupported {
+            throw .unsupported("cannot use the checkpoint file '\(path)': \(error.reason)")
         } catch let error as CheckpointError {
             throw error
         } catch let error as EnvironmentError {

@@ -24,7 +24,7 @@ package struct RestoredState: Sendable {
 
     /// Returns whether an operator has discarded its state because the stream had processed all of its input.
     package func hasDiscarded(_ operatorID: String) -> Bool {
-        self.manifest.stageWatermarks[CompiledStream.discardedID] != nil && !self.lost.contains(operatorID)
+        self.manifest.hasDiscardedState && !self.lost.contains(operatorID)
             && self.manifest.operators[operatorID] != nil
     }
 
@@ -197,4 +197,9 @@ extension CheckpointError {
         guard case .disk = self else { return .corrupt("\(self)") }
         return .connector(ConnectorError(.external, retry: .never, "cannot restore the state: \(self)"))
     }
+}
+
+extension RestoredState {
+    /// The layouts of the sinks, unless the groups that determined them have been dropped.
+    package var sinkLayouts: [String: [String]] { self.lost.isEmpty ? self.manifest.sinkLayouts : [:] }
 }

@@ -14,7 +14,7 @@ struct OpenWindows {
 
     init(_ query: StreamQuery, _ manifest: CheckpointManifest) { (self.query, self.manifest) = (query, manifest) }
 
-    private var hasEnded: Bool { self.manifest.stageWatermarks[CompiledStream.discardedID] != nil }
+    private var hasEnded: Bool { self.manifest.hasDiscardedState }
 
     /// Returns the watermark that all inputs of a stage had reached in all subtasks.
     private func watermark(of stage: String) -> Int64 {

@@ -98,6 +98,7 @@ struct ViewQueryRunner: StatementComponent {
             createdAt: startedAt,
             watermark: .max
         )
+        manifest.usesSections = CheckpointFormats.hasSections
         manifest.viewInput.coveredAt = startedAt
         manifest.pieces = pieces.map {
             .init(owner: owner, checkpoint: number, index: $0.index, name: $0.name, keyCount: Int64($0.rowCount))

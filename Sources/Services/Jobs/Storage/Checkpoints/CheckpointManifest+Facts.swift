@@ -1,0 +1,70 @@
+package import JobsCore
+
+/// The values that a manifest stores in its sections.
+extension CheckpointManifest {
+    /// The number of a sink's partitions whose ends are stored.
+    private static let endLimit: Int = 256
+
+    /// The lines of the program's ``BatchLedger``, sorted.
+    package var ledgerLines: [String] {
+        get { self[.ledger].map { $0[0] } }
+        set { self[.ledger] = newValue.sorted().map { [$0] } }
+    }
+
+    /// The lists of `SinkLayouts`, by subject.
+    package var sinkLayouts: [String: [String]] {
+        get {
+            let rows = self[.layouts].sorted { Int($0[1]) ?? 0 < Int($1[1]) ?? 0 }
+            return rows.reduce(into: [:]) { $0[$1[0], default: []].append($1[2]) }
+        }
+        set {
+            self[.layouts] = newValue.sorted { $0.key < $1.key }.flatMap { subject, names in
+                names.enumerated().map { [subject, String($0), $1] }
+            }
+        }
+    }
+
+    /// Whether the stream has discarded the state of its queries, because its input ended or it was drained.
+    package var hasDiscardedState: Bool {
+        get { !self[.discarded].isEmpty }
+        set { self[.discarded] = newValue ? [[]] : [] }
+    }
+
+    /// Whether ``splits`` omits objects that were read and then removed.
+    package var hasForgottenSplits: Bool {
+        get { !self[.forgotten].isEmpty }
+        set { self[.forgotten] = newValue ? [[]] : [] }
+    }
+
+    /// What the checkpoint of a materialized view records about its input.
+    package var viewInput: ViewInput {
+        get { ViewInput(entries: self[.view].reduce(into: [:]) { $0[$1[0]] = Int64($1[1]) }) }
+        set { self[.view] = newValue.entries.sorted { $0.key < $1.key }.map { [$0, String($1)] } }
+    }
+
+    /// The permanent warnings of the stream.
+    package var warnings: [HealthWarning] {
+        get { self[.warnings].compactMap { HealthWarning(parsing: $0[0]) } }
+        set { self[.warnings] = newValue.map { [$0.line] } }
+    }
+
+    /// The hash of the program that the mismatches in ``warnings`` concern, and whether it has seen all of its fields.
+    package var recordCheck: (program: UInt64, hasSeenFields: Bool)? {
+        get { self[.recordCheck].first.map { (UInt64(bitPattern: Int64($0[0]) ?? 0), $0[1] == "1") } }
+        set { self[.recordCheck] = newValue.map { [[String(Int64(bitPattern: $0)), $1 ? "1" : "0"]] } ?? [] }
+    }
+
+    /// The positions that the partitions of a destination had reached.
+    package subscript(endsOf destination: String) -> [Int64] {
+        get { self[.outputEnds].filter { $0[0] == destination }.compactMap { Int64($0[1]) } }
+        set {
+            let rows = newValue.prefix(Self.endLimit).map { [destination, String(max($0, 0))] }
+            self[.outputEnds] = self[.outputEnds].filter { $0[0] != destination } + rows
+        }
+    }
+
+    /// The number of records that the stream has dropped as late in all of its runs.
+    package var lateRecords: Int64 {
+        Int64(clamping: (self.counts ?? [:]).values.reduce(0 as UInt64) { $0 &+ ($1["late"] ?? 0) })
+    }
+}
