@@ -97,21 +97,6 @@ class OrderedOutput(topic_streams.WithTopics):
         self.ended(job)
         self.assertEqual([record["n"] for record in self.read("clean")], [0, 1, 2, 3])
 
-    def test_a_checkpoint_waits_for_a_partition_with_older_unread_records(self):
-        self.create(raw=2, clean=1)
-        older = librdkafka.Producer(self.address, {"transactional.id": "older"})
-        older.transact("init_transactions", "begin_transaction")
-        older.send("raw", 1, {"ts": 1_000})
-        older.flush()
-        self.send("raw", [{"ts": 60_000}])
-        self.start("copy", COPY.format('(kafka-topic "clean")'), "--state", "copy", "--checkpoint-interval", "1s", "--processes", "2")
-        self.wait_for_input("copy", 1)
-        status = self.folder / "copy/copy/status"
-        serving.eventually(lambda: "waits until all splits have caught up" in status.read_text(), "the status names the backlog")
-        older.transact("commit_transaction")
-        serving.eventually(lambda: len(self.read("clean")) == 2, "both records are copied")
-        self.assertEqual(self.read("clean"), [{"ts": 1_000}, {"ts": 60_000}])
-
     def test_a_queue_receives_a_backlog_in_order(self):
         onward = '(define-stream-processor onward :source (distributed-queue "q") :sink (kafka-topic "clean") (filter :ts))'
         self.check_backlog(COPY.format('(distributed-queue "q")') + onward + "(submit-job copy) (submit-job onward)", count=400)

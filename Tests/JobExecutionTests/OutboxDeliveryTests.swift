@@ -128,7 +128,7 @@ private final class OutboxFolder {
         let disk = LocalDisk()
         let directory = NSTemporaryDirectory() + "weir-outbox-\(UUID().uuidString)"
         try disk.createDirectory(directory)
-        let writer = OutboxWriter(disk: disk, directory: directory, subtask: 0)
+        let writer = OutboxWriter(disk: disk, directory: directory, label: OutboxLabel(writer: 0))
         let block = OutputBlock()
         for record in records {
             unsafe Array(record.utf8).withUnsafeBytes { unsafe block.append(key: nil, value: $0, timestamp: nil) }

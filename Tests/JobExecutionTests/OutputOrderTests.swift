@@ -1,7 +1,6 @@
 import ConnectorKit
 import CoreTypes
 import Foundation
-import JobsCore
 import Platform
 import Testing
 
@@ -15,14 +14,23 @@ import Testing
     }
 
     /// Writes two epochs for each writer, and returns the values in the order of their delivery.
-    private func delivered(_ writers: [[Record]], memoryBytes: Int = 8 << 10, sorts: Bool = true) throws -> [String] {
+    private func delivered(
+        _ writers: [[Record]],
+        memoryBytes: Int = 8 << 10,
+        sorts: Bool = true,
+        ages: [Int: Int] = [:]
+    ) throws -> [String] {
         let (disk, directory) = (LocalDisk(), NSTemporaryDirectory() + "weir-order-\(UUID().uuidString)")
         try disk.createDirectory(directory)
         defer { try? FileManager.default.removeItem(atPath: directory) }
         var tokens: [String] = []
         let block = OutputBlock()
         for (subtask, records) in writers.enumerated() {
-            let writer = OutboxWriter(disk: disk, directory: directory, subtask: subtask)
+            let writer = OutboxWriter(
+                disk: disk,
+                directory: directory,
+                label: OutboxLabel(writer: subtask, age: ages[subtask])
+            )
             for (index, record) in records.enumerated() {
                 block.removeAll()
                 unsafe Array((record.key ?? "").utf8).withUnsafeBytes { key in
@@ -107,17 +115,10 @@ import Testing
         #expect(values == records.map(\.value))
     }
 
-    @Test func `a checkpoint waits for a backlog only once, and only up to its limit`() {
-        var postponement = CheckpointPostponement(interval: 10_000)
-        let steps: [(now: Int64, unread: Int64)] = [
-            (0, 0), (119_000, 0), (120_000, 0), (130_000, 0), (140_000, .max), (150_000, 0),
-        ]
+    @Test(arguments: [true, false])
+    func `a record follows those with its key from earlier layouts`(sorts: Bool) throws {
+        let writers = [1_000, 5_000, 9_000].map { [Record(key: "k", time: $0, value: "\($0)")] }
 
-        let decisions = steps.map { step in
-            postponement.observe(.init(newest: 60_000), unreadTime: step.unread, now: step.now)
-            return postponement.decide(isStopping: false, now: step.now)
-        }
-
-        #expect(decisions == [.postpone, .postpone, .startOutOfOrder, .start, .start, .postpone])
+        #expect(try self.delivered(writers, sorts: sorts, ages: [0: 0, 1: 1, 2: 2]) == ["9000", "5000", "1000"])
     }
 }

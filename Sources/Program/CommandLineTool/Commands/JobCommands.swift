@@ -71,7 +71,10 @@ struct SubmitCommand: ToolCommand {
     var replace = false
 
     @Option(
-        help: ArgumentHelp("The interval between stream checkpoints. (default: 10s)", valueName: "time"),
+        help: ArgumentHelp(
+            "The interval between stream checkpoints. (default: 10s, or less while messages wait)",
+            valueName: "time"
+        ),
         transform: TimeValue.positive
     )
     var checkpointInterval: Int64?

@@ -16,7 +16,10 @@ struct StreamingArguments: ParsableArguments {
     var state: String?
 
     @Option(
-        help: ArgumentHelp("The interval between checkpoints. (default: 10s)", valueName: "time"),
+        help: ArgumentHelp(
+            "The interval between checkpoints. (default: 10s, or less while messages wait)",
+            valueName: "time"
+        ),
         transform: TimeValue.positive
     )
     var checkpointInterval: Int64?

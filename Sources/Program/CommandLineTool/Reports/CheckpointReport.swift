@@ -34,7 +34,7 @@ struct CheckpointReport {
             lines += self.state(of: id)
         }
         let named = Set(manifest.operators.keys)
-        for id in Set(manifest.pieces.map(\.owner.operatorID)).subtracting(named).sorted() {
+        for id in Set(manifest.owners.filter { !$0.isKeptOutput }.map(\.operatorID)).subtracting(named).sorted() {
             let own = manifest.ownBlobs.filter { $0.owner.operatorID == id }
             lines.append("  \(id): in-flight records that the checkpoint overtook, \(Self.size(own))")
         }
@@ -46,6 +46,11 @@ struct CheckpointReport {
         if !manifest.deliveries.isEmpty {
             lines.append("  output: \(manifest.deliveries.count) parts")
             lines += manifest.deliveries.map { "    \($0.sink) of subtask \($0.subtask): \($0.token)" }
+        }
+        for kept in manifest.keptOutput {
+            lines.append(
+                "  kept for \(kept.sink): \(Quantity.exact(kept.count)) records up to \(Self.time(kept.newest))"
+            )
         }
         return lines.joined(separator: "\n")
     }
@@ -83,6 +88,7 @@ struct CheckpointReport {
             .init("ownBytes", .integer(manifest.ownBlobs.reduce(0) { $0 + $1.byteCount })),
             .init("ownStoredBytes", .integer(manifest.ownBlobs.reduce(0) { $0 + $1.storedByteCount })),
             .init("operators", .array(manifest.operators.keys.sorted().map { self.json(of: $0) })),
+            .init("keptRecords", .integer(manifest.keptOutput.reduce(0) { $0 + $1.count })),
             .init("splits", .array(manifest.splits.map { Self.json(of: $0) })),
         ])
     }

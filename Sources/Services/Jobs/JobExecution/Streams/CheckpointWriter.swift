@@ -14,6 +14,10 @@ struct CheckpointDraft: Sendable {
 
     /// The read positions of each source, by source number.
     let positions: [Int: [StreamSplit]]
+
+    /// The step that orders the pending output before the state is written.
+    typealias Arrangement = @Sendable (inout CheckpointManifest) throws(CheckpointError) -> Void
+    var arrange: Arrangement?
 }
 
 /// A writer that creates and removes checkpoints sequentially on its own thread, so that encoding, compression and disk
@@ -88,8 +92,9 @@ final class CheckpointWriter: Sendable {
     }
 
     private func write(_ draft: CheckpointDraft) throws(CheckpointError) -> CheckpointManifest {
-        let known = self.known.withLock { $0.last?.blobs ?? [] }
+        let known = self.known.withLock { $0.last?.blobs ?? [] }.filter { !$0.owner.isKeptOutput }
         var manifest = draft.manifest
+        try draft.arrange?(&manifest)
         for (owner, snapshot) in draft.states {
             for piece in snapshot.pieces where piece.name != StatePiece.pendingName {
                 manifest.pieces.append(
@@ -104,7 +109,7 @@ final class CheckpointWriter: Sendable {
             }
         }
         let isOwn = { (state: OwnedState) in self.members == nil || state.owner == SettledSplits.owner }
-        manifest.blobs = try self.states.write(draft.states.filter(isOwn), for: manifest, known: known)
+        manifest.blobs += try self.states.write(draft.states.filter(isOwn), for: manifest, known: known)
         try self.members?.write(
             draft.states.filter { !isOwn($0) },
             known: known.filter { $0.owner != SettledSplits.owner },

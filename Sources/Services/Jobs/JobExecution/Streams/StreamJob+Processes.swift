@@ -72,7 +72,8 @@ extension StreamJob {
         let share = self.options.locator == nil ? nil : self.members?.share
         return manifest.parallelism == self.stream.parallelism
             && manifest.blobs.allSatisfy {
-                $0.owner == SettledSplits.owner || $0.share == share?.place(of: $0.owner.subtask)
+                $0.owner == SettledSplits.owner || $0.owner.isKeptOutput
+                    || $0.share == share?.place(of: $0.owner.subtask)
             }
     }
 

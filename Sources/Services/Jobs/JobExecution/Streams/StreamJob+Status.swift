@@ -163,8 +163,8 @@ extension StreamJob {
             let text = "no window closes until '\(split)' has a record or becomes idle (idle_after)"
             status.warnings.append(HealthWarning(.stale, .warning, text))
         }
-        if state.isPostponing, state.phase == .running {
-            let text = "the next checkpoint waits until all splits have caught up, so that the output stays in order"
+        if state.keptCount > 0, state.phase == .running {
+            let text = "some output is kept until all splits have caught up with it, so that it stays in order"
             status.warnings.append(HealthWarning(.slow, .note, text))
         }
         let changes = status.warnings.filter(\.isAboutDefinitions).map(\.text)

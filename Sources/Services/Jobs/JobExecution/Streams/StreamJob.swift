@@ -67,8 +67,8 @@ package final class StreamJob: Sendable {
         /// The reason why a delivery is being retried, if any.
         var deliveryProblem: String?
 
-        /// Whether the next checkpoint is waiting for a backlog.
-        var isPostponing = false
+        /// The number of records that the newest checkpoint keeps for a later one to deliver.
+        var keptCount: Int64 = 0
 
         /// The time at which the current delivery of a checkpoint's output started.
         var deliveringSince: Int64?
@@ -94,6 +94,9 @@ package final class StreamJob: Sendable {
     let files: WorkerFiles?
     private let trace: SpanParent?
     let counters: StreamCounters
+
+    /// Whether waiting messages start a checkpoint, which would make the files of other sinks small.
+    let deliversPromptly: Bool
     let warnings: StreamWarnings
 
     /// Whether an earlier run of the same program has seen every field that it reads.
@@ -124,6 +127,11 @@ package final class StreamJob: Sendable {
             $0.sink.capabilities.checkpointInterval?(options.requestedInterval)
         }
         if let longest = intervals.max() { paced.checkpoints.interval = longest }
+        self.deliversPromptly =
+            options.requestedInterval == nil && intervals.isEmpty
+            && !endpoints.sinks.contains {
+                $0.sink.capabilities.writesFiles && ![.deadLetters, .late].contains($0.name)
+            }
         let warnings = StreamWarnings(options)
         paced.warn = { warnings.report(HealthWarning(.other, .note, $0)) }
         stream.warnings?.deliver(to: paced.warn)
@@ -200,6 +208,11 @@ package final class StreamJob: Sendable {
         // For an unbounded stream, the earlier warning reported only the count at the time of the first affected
         // record.
         if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
+        if case let count = self.state.withLock({ $0.keptCount }), count > 0 {
+            let text =
+                "the checkpoint keeps \(count) records that are ahead of unread input, and a resumed run delivers them"
+            metrics.note = metrics.note.map { "\($0); \(text)" } ?? text
+        }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
         var summary = JobSummary(
             id: self.id,

@@ -73,6 +73,9 @@ package struct StreamOptions: Sendable {
     /// The settings of the materialized view that the stream maintains, if any.
     package var view: ViewStreamOptions?
 
+    /// Returns the least interval between early checkpoints that the manager of the job allows.
+    package var leastInterval: @Sendable () -> Int64 = { 0 }
+
     package init() {}
 }
 

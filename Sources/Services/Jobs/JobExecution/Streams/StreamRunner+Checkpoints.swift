@@ -15,11 +15,12 @@ extension StreamRunner {
         // If the checkpoint has been abandoned in the meantime, its snapshot will never be read.
         guard self.coordinator.pendingNumber == number else { return self.worker.settle(number, isStored: false) }
         self.parts[number, default: [:]][subtask] = snapshot
+        if subtask.stage == .source { self.barriers = self.barriers.lowerBound...self.job.now }
         let index = subtask.position(in: self.job.stream) * self.job.stream.parallelism + subtask.index
         self.perform(self.coordinator.step(.acknowledged(number, subtask: index)))
     }
 
-    mutating func perform(_ effects: [CheckpointCoordinator.Effect]) {
+    mutating func perform(_ effects: [CheckpointCoordinator.Effect], stored: CheckpointManifest? = nil) {
         let isLast = effects.contains(.stop)
         for effect in effects {
             switch effect {
@@ -29,7 +30,9 @@ extension StreamRunner {
             case .stop: self.stop()
             case .failStop: self.failStop()
             case .store(let number): self.store(number)
-            case .complete(let number): self.complete(number)
+            case .complete:
+                guard let stored else { preconditionFailure("only a stored checkpoint completes") }
+                self.complete(stored)
             case .abandon(let number, let reason): self.abandon(number, reason)
             case .remove(let number) where isLast: self.surplus.append(number)
             case .remove(let number): self.writer?.remove(number)
@@ -38,9 +41,10 @@ extension StreamRunner {
     }
 
     private mutating func trigger(_ number: Int64, isLast: Bool) {
-        self.startedAt[number] = self.job.now
+        let now = self.job.now
+        self.barriers = now...now
         self.view?.schedule.noteStarted()
-        for order in self.deliveries.orders { order.noteCheckpoint() }
+        for order in self.deliveries.orders { order.takeNewOutput() }
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
         self.post(.checkpoint(number, isLast: isLast))
         Failpoint.checkpointTriggered.reach()
@@ -49,7 +53,7 @@ extension StreamRunner {
 
     private mutating func abandon(_ number: Int64, _ reason: CheckpointCoordinator.AbandonReason) {
         self.parts[number] = nil
-        self.startedAt[number] = nil
+        self.pace.hold()
         self.ledger.abandon(number)
         self.worker.settle(number, isStored: false)
         self.settledSplits.settle(number, isStored: false)
@@ -80,11 +84,8 @@ extension StreamRunner {
         guard let parts = self.parts[number], self.job.stream.warnings?.layouts.conflict == nil else { return }
         Failpoint.partsCollected.reach()
         self.job.state.withLock { $0.spans.go("write state", checkpoint: number) }
-        let outputs = self.ledger.outputs(of: number)
-        do { try self.deliveries.prepare(outputs, checkpoint: number) } catch {
-            return self.job.fail(JobFailure(error))
-        }
-        var draft = self.draft(parts, outputs, number)
+        var draft = self.draft(parts, self.ledger.outputs(of: number), number)
+        draft.arrange = self.arrangement(of: Array(parts.values))
         self.addViewInput(to: &draft.manifest)
         self.forgetExpiredSplits(of: draft.manifest)
         self.moveSettledSplits(of: &draft)
@@ -133,13 +134,18 @@ extension StreamRunner {
         switch result {
         case .success(let manifest):
             let bytes = manifest.ownBlobs.reduce(0) { $0 + $1.storedByteCount }
-            let began = self.startedAt[number] ?? now
+            let began = self.barriers.lowerBound
+            let messages = self.deliveries.all.filter { $0.order != nil }.map(\.sink.rawValue)
+            let hasBulkOutput = manifest.deliveries.contains { !messages.contains($0.sink) }
+            self.pace.noteStored(startedAt: began, now: now, byteCount: bytes, hasBulkOutput: hasBulkOutput)
+            self.keeper.noteStored(manifest)
             self.job.state.withLock { state in
                 state.checkpoint = (number, now - began, bytes, now)
+                state.keptCount = manifest.keptOutput.reduce(0) { $0 + $1.count }
                 state.checkpointProblem = nil
                 state.metrics.completedCheckpoints += 1
             }
-            self.perform(self.coordinator.step(.stored(number, now: now)))
+            self.perform(self.coordinator.step(.stored(number, now: now)), stored: manifest)
         case .failure(let error):
             if self.job.state.withLock({ $0.checkpointProblem == nil }) {
                 self.job.warnings.log("cannot write checkpoint \(number): \(error)")
@@ -166,10 +172,10 @@ extension StreamRunner {
         let number = self.coordinator.takeNumber()
         let began = self.job.now
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
-        try self.deliveries.prepare(outputs, checkpoint: number)
         var draft = self.draft([StreamSubtaskID(.source, 0): part], outputs, number)
         defer { self.witness?.close() }
         do {
+            try self.arrangement(of: [])(&draft.manifest)
             try self.job.members?.write([], known: [], to: &draft.manifest)
             try self.witness?.check(draft.positions)
             try store.commit(draft.manifest)
@@ -178,11 +184,11 @@ extension StreamRunner {
         }
         let now = self.job.now
         self.job.state.withLock { state in
-            state.checkpoint = (number, now - began, 0, now)
+            (state.checkpoint, state.keptCount) = ((number, now - began, 0, now), 0)
             state.checkpointProblem = nil
             state.metrics.completedCheckpoints += 1
         }
-        self.deliver(outputs, checkpoint: number)
+        self.deliver(draft.manifest, written: outputs)
         try self.deliveries.finish()
         for (part, splits) in draft.positions {
             try self.job.endpoints.sources.parts[part].source.capabilities.acknowledge?(splits)
@@ -320,20 +326,19 @@ extension StreamRunner {
     }
 
     /// Starts delivering a checkpoint's output, and ends the checkpoint's span.
-    private mutating func deliver(_ outputs: [WrittenOutput], checkpoint number: Int64) {
+    private mutating func deliver(_ manifest: CheckpointManifest, written: [WrittenOutput]) {
+        let number = manifest.number
         let span = self.job.state.withLock { $0.spans.parent(checkpoint: number) }
-        self.deliveries.start(outputs, checkpoint: number, under: span)
+        self.deliveries.start(manifest, written: written, under: span)
         self.job.state.withLock { state in
             let bytes = state.checkpoint.flatMap { $0.number == number ? $0.bytes : nil }
             state.spans.end(checkpoint: number, bytes: bytes)
         }
     }
 
-    private mutating func complete(_ number: Int64) {
-        defer {
-            self.parts[number] = nil
-            self.startedAt[number] = nil
-        }
+    private mutating func complete(_ manifest: CheckpointManifest) {
+        let number = manifest.number
+        defer { self.parts[number] = nil }
         self.worker.settle(number, isStored: true)
         self.settledSplits.settle(number, isStored: true)
         self.view?.schedule.noteCommitted()
@@ -346,7 +351,7 @@ extension StreamRunner {
             return self.job.fail(JobFailure(error))
         }
         Failpoint.sinksCommitted.reach()
-        self.deliver(outputs, checkpoint: number)
+        self.deliver(manifest, written: outputs)
         self.post(.completed(number))
         self.releaseLogs()
     }

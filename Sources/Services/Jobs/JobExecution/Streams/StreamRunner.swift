@@ -17,16 +17,19 @@ struct StreamRunner {
     /// The checkpoint writer, or nil if no checkpoints are taken or the stream has not started.
     private(set) var writer: CheckpointWriter?
     var coordinator: CheckpointCoordinator
-    var postponement: CheckpointPostponement
+    var pace: CheckpointPace = CheckpointPace()
+    var keeper: OutputKeeper
     var ledger = EpochLedger<WrittenOutput>()
     var parts: [Int64: [StreamSubtaskID: SubtaskSnapshot]] = [:]
-    var startedAt: [Int64: Int64] = [:]
+
+    /// The time from the start of the newest checkpoint to the last snapshot that a source has reported for it.
+    var barriers: ClosedRange<Int64> = 0...0
 
     /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
     /// The newest checkpoint for which a running subtask has reported a snapshot.
     private(set) var lastBarrier: Int64 = 0
-    private var splitCount = 0
+    private(set) var splitCount = 0
     /// The source of each split, and the name that the source uses for the split.
     var knownSplits: [String: SourceSplit] = [:]
     var settledSplits = SettledSplits()
@@ -88,7 +91,7 @@ struct StreamRunner {
             retained: self.recovery.retained,
             lastNumber: self.recovery.lastNumber
         )
-        self.postponement = CheckpointPostponement(interval: configuration.interval)
+        self.keeper = OutputKeeper(job, restored: self.recovery.start.state)
         self.silence = job.options.untilIdle.map { SilenceWatch(limit: $0) }
         job.state.withLock { state in
             state.worker = self.worker
@@ -132,6 +135,7 @@ struct StreamRunner {
             self.deliveries.noteSplits(count: splits.count)
             let newest = try self.deliveries.open(from: self.recovery.manifest, lastNumber: self.recovery.lastNumber)
             self.coordinator.skipNumbers(through: newest)
+            try self.releaseKeptOutput()
             self.prepareView(splits)
             try self.startThreads(tables, splits)
             // A failure during the start could not cancel the subtasks that did not exist yet.
@@ -250,7 +254,9 @@ struct StreamRunner {
             self.knownSplits[split.name] = SourceSplit(part: split.part, localName: split.localName)
             let ordered = self.job.stream.graph.sources.firstIndex { $0.isOrdered && $0.parts.contains(split.part) }
             let group = self.transactionalGroups.firstIndex { $0.contains(split.part) }
-            shares[(group ?? ordered ?? self.splitCount) % parallelism].append(split)
+            let subtask = (group ?? ordered ?? self.splitCount) % parallelism
+            shares[subtask].append(split)
+            if !self.hasAssigned { self.keeper.noteAssigned(split.name, to: subtask) }
             self.splitCount += 1
             if self.hasAssigned { self.job.warnOfShortDelay(afterAdding: split) }
         }
@@ -281,8 +287,10 @@ struct StreamRunner {
                 self.tick(now)
                 self.hurrySources()
             }
+            let isRunning = !self.isStopRequested && self.job.state.withLock { $0.failure == nil && !$0.isStopping }
+            let earlyAt = isRunning && self.noteDeliveries() ? self.checkpointEarly(now) : nil
             // An event, such as the end of a checkpoint, must not postpone the tick that starts the next checkpoint.
-            self.job.wakeup.wait(milliseconds: max(tickedAt + interval - self.job.now, 1))
+            self.job.wakeup.wait(milliseconds: max(min(tickedAt + interval, earlyAt ?? .max) - self.job.now, 1))
         }
         self.takeEvents()
         // A checkpoint that is still being written must be completed.
@@ -300,25 +308,30 @@ struct StreamRunner {
         self.post(.tick(now))
         if self.view == nil { self.discover(now) }
         self.show(now)
+        self.keeper.noteOutput(of: self.deliveries.all, now: now)
+        guard self.noteDeliveries() else { return }
+        if !self.isStopRequested, self.isStopDue(now) { self.requestStop(now) }
+        if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
+        guard self.coordinator.pendingNumber == nil, self.view?.schedule.startsCheckpoint(now: now) == true else {
+            return
+        }
+        self.perform(self.coordinator.step(.requested(now: now)))
+    }
+
+    /// Records the deliveries that have ended, and returns whether a checkpoint may start.
+    private mutating func noteDeliveries() -> Bool {
         do throws(ConnectorError) {
             try self.deliveries.check()
             try self.deliveries.checkStop(mayBeWriting: self.mayBeWriting)
         } catch {
             self.job.fail(JobFailure(error))
         }
-        self.observeBacklog(now)
-        let isFailing = self.job.state.withLock { $0.failure != nil }
         // A checkpoint starts only after the previous one has been delivered, so at most one is undelivered.
-        guard !isFailing, !self.deliveries.areBusy else { return }
-        let stops = !self.isStopRequested && self.isStopDue(now)
-        let isDue = stops ? self.isSuspending : !self.isStopRequested && self.coordinator.isDue(now)
-        if isDue, self.coordinator.pendingNumber == nil, self.postponesCheckpoint(isStopping: stops, now) { return }
-        if stops { self.requestStop(now) }
-        if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
-        guard self.coordinator.pendingNumber == nil, self.view?.schedule.startsCheckpoint(now: now) == true else {
-            return
-        }
-        self.perform(self.coordinator.step(.requested(now: now)))
+        return !self.deliveries.areBusy
+            && self.job.state.withLock { state in
+                state.deliveringSince = nil
+                return state.failure == nil
+            }
     }
 
     /// Updates the stream's metrics and status file.

@@ -63,6 +63,9 @@ package struct StreamingOptions: Sendable {
     /// The record of the program's batch jobs, which every checkpoint includes.
     package var batches: BatchRecorder?
 
+    /// Returns the least interval between early checkpoints that the manager of the job allows.
+    package var leastInterval: @Sendable () -> Int64 = { 0 }
+
     package init() {}
 }
 
@@ -115,6 +118,7 @@ extension StreamingOptions {
             // A replacement must fail instead, so that its predecessor resumes.
             return hasOwn && (try? ownJob.read())?.handover == nil
         }
+        options.leastInterval = self.leastInterval
         options.drains = self.drains
         options.batches = self.batches
         options.allowsDrop = self.allowsDrop

@@ -10,7 +10,7 @@ struct CheckpointFetcher {
     /// The maximum number of copy attempts.
     ///
     /// A copy is retried if a newer checkpoint replaces the one being copied.
-    private static let attemptLimit = 20
+    private static let attemptLimit = 100
 
     func checkpoints(of job: UInt64) throws(CheckpointError) -> [StreamCheckpoint] {
         guard let known = CatalogClient(node: self.node, job: job).read() else {

@@ -37,6 +37,8 @@ package struct CheckpointCoordinator: Sendable {
         /// An immediate checkpoint is requested, either as a savepoint or as the last checkpoint before the stream
         /// ends.
         case requested(now: Int64)
+        /// Messages are waiting for a checkpoint, which may start before the interval has passed.
+        case outputWaiting(now: Int64)
         /// The stream must stop after a final checkpoint.
         case stopRequested(now: Int64)
         /// A subtask has reported its snapshot for the checkpoint.
@@ -168,6 +170,9 @@ package struct CheckpointCoordinator: Sendable {
         case .requested(let now):
             self.isRequested = true
             return self.tick(now)
+        case .outputWaiting(let now):
+            guard self.pending == nil, case .no = self.stopping, self.hasPaused(now) else { return [] }
+            return [.trigger(self.begin(now))]
         case .stopRequested(let now):
             if case .no = self.stopping { self.stopping = .afterCheckpoint(nil) }
             return self.tick(now)
@@ -231,10 +236,13 @@ package struct CheckpointCoordinator: Sendable {
     }
 
     /// Returns whether the interval since the last checkpoint has passed.
-    package func isDue(_ now: Int64) -> Bool {
+    private func isDue(_ now: Int64) -> Bool {
         guard let interval = self.configuration.interval, let lastStart = self.lastStart else { return false }
-        guard now - lastStart >= interval else { return false }
-        return self.lastEnd.map { now - $0 >= self.configuration.minimumPause } ?? true
+        return now - lastStart >= interval && self.hasPaused(now)
+    }
+
+    private func hasPaused(_ now: Int64) -> Bool {
+        self.lastEnd.map { now - $0 >= self.configuration.minimumPause } ?? true
     }
 
     private mutating func complete(_ number: Int64, _ now: Int64) -> [Effect] {

@@ -36,17 +36,32 @@ extension DiskCheckpointStore {
         return copy
     }
 
+    /// Asks a running stream to take no checkpoint before its interval has passed, if the directory is writable.
+    package func requestHold() { _ = try? self.disk.createFile("\(self.directory)/hold") }
+
+    /// Returns whether a hold has been requested since the last call.
+    package func takeHold() -> Bool { (try? self.disk.remove("\(self.directory)/hold")) != nil }
+
+    private static let openFileLimit: Int = 512
+
     private func copyFiles(
         of original: CheckpointManifest,
         to target: DiskCheckpointStore,
         _ directory: String
     ) throws(CheckpointError) {
         do {
-            try target.disk.createDirectory(directory)
             let source = self.blobDirectory(original.number, isSavepoint: original.isSavepoint)
-            for file in Set(original.blobs.map(\.file)).sorted() {
-                try? target.disk.remove("\(directory)/\(file)")
-                try self.copy("\(source)/\(file)", to: "\(directory)/\(file)", of: target.disk)
+            let blobs = original.blobs.sorted { $0.checkpoint > $1.checkpoint }
+            // The next checkpoints may remove the newest blobs within a second, but an open file stays readable.
+            var files: [String: any DiskFile] = [:]
+            for blob in blobs.prefix(Self.openFileLimit) {
+                files[blob.file] = try self.disk.openFile("\(source)/\(blob.file)")
+            }
+            try target.disk.createDirectory(directory)
+            for name in Set(blobs.map(\.file)).sorted() {
+                let file = if let open = files[name] { open } else { try self.disk.openFile("\(source)/\(name)") }
+                try? target.disk.remove("\(directory)/\(name)")
+                try self.copy(file, to: "\(directory)/\(name)", of: target.disk)
             }
         } catch {
             throw .disk(error)

@@ -208,7 +208,10 @@ package struct DiskCheckpointStore: CheckpointStore {
     private static let copyBytes = 4 << 20
 
     func copy(_ source: String, to target: String, of disk: any Disk) throws(EnvironmentError) {
-        let from = try self.disk.openFile(source)
+        try self.copy(self.disk.openFile(source), to: target, of: disk)
+    }
+
+    func copy(_ from: any DiskFile, to target: String, of disk: any Disk) throws(EnvironmentError) {
         let into = try disk.createFile(target)
         let copyBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.copyBytes, alignment: 16)
         defer { unsafe copyBuffer.deallocate() }

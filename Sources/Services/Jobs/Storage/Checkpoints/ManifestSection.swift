@@ -14,6 +14,7 @@ struct ManifestSection: Hashable, Sendable {
     static let layouts = Self(name: "layouts", version: 1, need: .required)
     static let view = Self(name: "view", version: 1, need: .required)
     static let discarded = Self(name: "discarded", version: 1, need: .required)
+    static let keptOutput = Self(name: "kept-output", version: 1, need: .required)
     static let forgotten = Self(name: "forgotten", version: 1, need: .ignorable)
     static let warnings = Self(name: "warnings", version: 1, need: .ignorable)
     static let recordCheck = Self(name: "record-check", version: 1, need: .ignorable)
@@ -25,6 +26,7 @@ struct ManifestSection: Hashable, Sendable {
         .layouts: [.text, .number, .text],
         .view: [.text, .number],
         .discarded: [],
+        .keptOutput: [.text, .number, .number, .number, .number, .number],
         .forgotten: [],
         .warnings: [.text],
         .recordCheck: [.number, .number],

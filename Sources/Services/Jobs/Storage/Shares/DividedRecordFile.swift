@@ -131,9 +131,9 @@ package final class DividedRecordWriter {
 extension DividedFileName {
     private static let copyBytes: Int64 = 4 << 20
 
-    /// Copies the records of one writer to an ordinary record file, from the first source that has an intact copy.
+    /// Copies the records of one writer, or of all, to an ordinary record file, from the first source that has an intact copy.
     package func extract(
-        writer: Int,
+        writer: Int?,
         from sources: [ShareDirectory],
         to target: String,
         on disk: any Disk
@@ -141,7 +141,9 @@ extension DividedFileName {
         try sources.first(self.text) { source throws(CheckpointError) in
             let path = "\(source.path)/\(self.text)"
             let frames = try BlobFrames(path, on: source.disk)
-            let extents = try self.index(in: frames, path).filter { self.partitionCount == 0 || $0.writer == writer }
+            let extents = try self.index(in: frames, path).filter {
+                self.partitionCount == 0 || $0.writer == writer ?? $0.writer
+            }
             let byteCount = extents.reduce(0) { $0 &+ $1.contentCount }
             do throws(EnvironmentError) {
                 let copy = try disk.createFile(replacing: target)

@@ -1,6 +1,8 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import JobsCore
+internal import Platform
 
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
@@ -42,6 +44,14 @@ final class MessageStreamInput: StreamInput {
 
     /// The splits that were not known to be at their ends in the last scan.
     private var unreadSplits: [Int] = []
+
+    /// The monotonic time at which the other splits were at their ends, and until which a new backlog may reach them.
+    private var confirmedAt: Int64?
+    private var settlesAt: Int64 = .min
+
+    /// The silence and the delay after which a record starts a backlog, and the time until all splits show theirs.
+    private static let backlogMilliseconds: Int64 = 1_000
+    private static let settlingMilliseconds: Int64 = 500
     private(set) var awaitsPartition = false
     private(set) var hasTransactions = false
 
@@ -153,6 +163,18 @@ final class MessageStreamInput: StreamInput {
         return times.min()
     }
 
+    func frontier(_ clock: WatermarkTracker, isFinal: Bool) -> InputFrontier {
+        guard !self.splits.isEmpty, !self.reader.hasEnded else { return InputFrontier() }
+        let now = SystemMonotonicClock().milliseconds
+        return InputFrontier(
+            unreadTime: now < self.settlesAt && !isFinal ? .min : self.unreadTime(clock) ?? .max,
+            age: self.unreadSplits.count < self.splits.count ? max(now - (self.confirmedAt ?? now), 0) : 0
+        )
+    }
+
+    /// Whether another system confirms the ends of the splits, which are otherwise as recent as the last poll.
+    private var isLog: Bool { self.remoteReader != nil && self.fileReader == nil }
+
     func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
         self.block.removeAll()
         do {
@@ -161,6 +183,7 @@ final class MessageStreamInput: StreamInput {
             throw .connector(error)
         }
         self.idleness.notePoll()
+        if !self.isLog { self.confirmedAt = SystemMonotonicClock().milliseconds }
         guard self.block.count > 0 else {
             guard self.reader.hasEnded else { return .nothing }
             for number in self.numbers { stage.clock.finish(number) }
@@ -169,6 +192,11 @@ final class MessageStreamInput: StreamInput {
         for index in 0..<self.block.count {
             let message = self.block[index]
             unsafe self.bytes += Int64((message.value?.count ?? 0) + (message.key?.count ?? 0))
+        }
+        if self.idleness.quietMilliseconds >= Self.backlogMilliseconds, let time = self.block[0].timestamp,
+            time < SystemWallClock().millisecondsSince1970 - Self.backlogMilliseconds
+        {
+            self.settlesAt = SystemMonotonicClock().milliseconds + Self.settlingMilliseconds
         }
         try stage.begin(self.block, of: self.reader, numbers: self.numbers)
         return .block
@@ -197,8 +225,10 @@ final class MessageStreamInput: StreamInput {
         self.lastScanAt = now
         self.removeForgotten(stage.clock)
         self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
+        let askedAt = SystemMonotonicClock().milliseconds
         let age: Int64? = self.remoteReader.map { $0.confirmEnds() } ?? 0
         self.idleness.confirm(age: age)
+        if self.isLog, let age { self.confirmedAt = askedAt - age }
         self.unreadSplits.removeAll(keepingCapacity: true)
         self.updateGaps()
         var lag: Int64 = 0

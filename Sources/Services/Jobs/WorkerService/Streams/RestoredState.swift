@@ -5,7 +5,7 @@ package import Storage
 /// A verified checkpoint to restore from.
 package struct RestoredState: Sendable {
     package let manifest: CheckpointManifest
-    private let store: any BlobStore
+    package let store: any BlobStore
 
     /// The operators whose state is not restored.
     package let lost: Set<String>

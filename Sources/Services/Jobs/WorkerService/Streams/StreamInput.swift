@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import JobsCore
 internal import ObjectStorage
 
 /// The input of a source subtask, which supplies either file blocks or stream messages.
@@ -59,6 +60,9 @@ protocol StreamInput: AnyObject {
     /// Returns the lowest event time of the splits that may have unread records, or nil if there are none.
     func unreadTime(_ clock: WatermarkTracker) -> Int64?
 
+    /// Returns what is known at a barrier about the input that follows it; `isFinal` is whether the stream then stops.
+    func frontier(_ clock: WatermarkTracker, isFinal: Bool) -> InputFrontier
+
     /// A summary of the splits' read progress.
     var advances: SplitAdvances { get }
 
@@ -103,6 +107,9 @@ extension StreamInput {
     var awaitsPartition: Bool { false }
     var hasTransactions: Bool { false }
     func unreadTime(_ clock: WatermarkTracker) -> Int64? { self.latest(clock) }
+    func frontier(_ clock: WatermarkTracker, isFinal: Bool) -> InputFrontier {
+        InputFrontier(unreadTime: self.isAdding ? .min : self.unreadTime(clock) ?? .max)
+    }
     var isInTransaction: Bool { false }
     var isInSnapshot: Bool { false }
     func release(before positions: [String: Int64]) {}

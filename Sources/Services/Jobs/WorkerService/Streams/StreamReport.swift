@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import CoreTypes
 package import Engine
+package import JobsCore
 
 /// The identifier of a subtask within a stream.
 package struct StreamSubtaskID: Hashable, Sendable {
@@ -70,7 +71,16 @@ package struct SubtaskSnapshot: Sendable {
     /// The elements that were in flight to the subtask, if the checkpoint is unaligned.
     package let inFlight: InFlightElements?
 
-    package init(content: Content, outputs: [WrittenOutput], inFlight: InFlightElements? = nil) {
+    /// The input that a source subtask has yet to read.
+    package let frontier: InputFrontier
+
+    package init(
+        content: Content,
+        outputs: [WrittenOutput],
+        inFlight: InFlightElements? = nil,
+        frontier: InputFrontier = InputFrontier()
+    ) {
+        self.frontier = frontier
         self.content = content
         self.outputs = outputs
         self.inFlight = inFlight

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import JobsCore
 internal import Locks
 internal import Platform
 
@@ -254,7 +255,7 @@ final class StreamSourceSubtask: StreamSubtask {
         for feed in self.pollOrder() {
             switch try feed.input.poll(feed.stage) {
             case .block:
-                // A checkpoint can be due before the next tick has noticed a new backlog.
+                // The other subtasks must learn of a new backlog before they judge their future times.
                 if feed.beginBlock() { self.shareProgress() }
                 self.scans.noteInput()
                 self.open = feed
@@ -352,8 +353,11 @@ final class StreamSourceSubtask: StreamSubtask {
         self.snapshots[number] = progress
         let outputs = try self.outlets.endEpoch(number)
         self.lastNumber = number
+        let frontier = self.feeds.reduce(InputFrontier(unreadTime: self.isAssigned ? .max : .min)) {
+            $0 + $1.input.frontier($1.stage.clock, isFinal: self.isPaused)
+        }
         self.report.snapshot(
-            SubtaskSnapshot(content: .source(progress), outputs: outputs),
+            SubtaskSnapshot(content: .source(progress), outputs: outputs, frontier: frontier),
             of: self.id,
             checkpoint: number
         )

@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import Engine
+internal import JobsCore
 
 /// An input that combines several sources.
 ///
@@ -108,6 +109,10 @@ final class UnionStreamInput: StreamInput {
     var hasTransactions: Bool { self.inputs.contains { $0.hasTransactions } }
 
     func unreadTime(_ clock: WatermarkTracker) -> Int64? { self.inputs.compactMap { $0.unreadTime(clock) }.min() }
+
+    func frontier(_ clock: WatermarkTracker, isFinal: Bool) -> InputFrontier {
+        self.inputs.reduce(InputFrontier()) { $0 + $1.frontier(clock, isFinal: isFinal) }
+    }
 
     var quietMilliseconds: Int64 { self.inputs.reduce(.max) { min($0, $1.quietMilliseconds) } }
 

@@ -38,6 +38,9 @@ struct VerifiedCheckpoint {
     let delivered: [String: Int64]
     let origin: Origin
 
+    /// The blobs of the checkpoint, or nil if they are on the nodes of a cluster.
+    var store: DiskCheckpointStore?
+
     /// The read positions up to which the checkpoint covers the input.
     fileprivate var positions: [String: Int64] {
         Dictionary(self.manifest.splits.map { ($0.name, $0.position) }, uniquingKeysWith: max)
@@ -60,12 +63,16 @@ package final class StreamVerifier: StreamBackend {
     let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
     let fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])?
     let options: QueryOptions
+
+    /// Asks the cluster to keep the next checkpoint of a stream for a whole interval.
+    private let hold: @Sendable (String) -> Void
     let results = Mutex<[Report]>([])
 
     /// Creates a verifier for the checkpoints in a state directory or a savepoint.
     package init(directory: String, options: QueryOptions) {
         self.newestCheckpoint = { name throws(QueryError) in try Self.checkpoint(of: name, in: directory) }
         self.fetchBlob = nil
+        self.hold = { _ in }
         self.options = options
     }
 
@@ -73,9 +80,11 @@ package final class StreamVerifier: StreamBackend {
     package init(
         options: QueryOptions,
         fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])? = nil,
+        hold: @escaping @Sendable (String) -> Void,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
     ) {
         self.fetchBlob = fetchBlob
+        self.hold = hold
         self.newestCheckpoint = { name throws(QueryError) in
             do {
                 let (text, delivered) = try fetch(name)
@@ -114,6 +123,12 @@ package final class StreamVerifier: StreamBackend {
             let hasAdvanced = try self.newestCheckpoint(draft.name).positions != checkpoint.positions
             if hasAdvanced || sinks.contains(where: \.isUndelivered), attempt < Self.attemptLimit {
                 attempt += 1
+                // A stream that delivers promptly would advance during every attempt.
+                if hasAdvanced, let store = checkpoint.store {
+                    store.requestHold()
+                } else if hasAdvanced {
+                    self.hold(draft.name)
+                }
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
                 continue
             }
@@ -153,7 +168,8 @@ package final class StreamVerifier: StreamBackend {
             return VerifiedCheckpoint(
                 manifest: manifest,
                 delivered: Dictionary(delivered, uniquingKeysWith: max),
-                origin: isCopy ? .savepoint : .stateDirectory
+                origin: isCopy ? .savepoint : .stateDirectory,
+                store: store
             )
         }
         let message = "there is no checkpoint of the stream '\(name)' in '\(directory)'"

@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Expressions
 internal import Platform
+internal import Storage
 internal import StreamFormats
 internal import StreamQuery
 internal import TableFormats
@@ -67,6 +68,34 @@ final class TableReplay {
             }
         } catch {
             throw error as? QueryError ?? self.failure((error as? ConnectorError)?.message ?? "\(error)")
+        }
+    }
+
+    /// Reads the messages that a checkpoint keeps for the table, which follow those that it has delivered.
+    func read(_ kept: KeptOutput, in checkpoint: VerifiedCheckpoint, receive: Receiver) throws(QueryError) {
+        guard let store = checkpoint.store else {
+            throw .undecided(
+                "the checkpoint keeps some output until all splits have caught up; try again later, or copy it with "
+                    + "'weir savepoint' and verify the copy"
+            )
+        }
+        do {
+            try kept.read(in: checkpoint.manifest, of: store) { records in
+                let block = MessageBlock(capacity: 1)
+                for index in 0..<records.count {
+                    let result = unsafe records.withRecord(index) { key, value, _ in
+                        block.removeAll()
+                        unsafe block.append(
+                            StreamMessage(value: value, key: key, timestamp: nil, position: 0, split: 0)
+                        )
+                        self.decoder.begin(block)
+                        return Result { try self.decode(receive) { _ in 0 } }
+                    }
+                    _ = try result.get()
+                }
+            }
+        } catch {
+            throw error as? QueryError ?? .undecided("cannot read the output that the checkpoint keeps: \(error)")
         }
     }
 

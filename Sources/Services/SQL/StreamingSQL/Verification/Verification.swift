@@ -88,9 +88,11 @@ struct Verification {
         let (formats, fields) = (FormatCatalog(connectors: self.draft.connectors), Array(output.fields.indices))
         let table = try self.draft.formats.table(reference, opening: formats.table)
         guard let stored = table.stored else {
-            try TableReplay(table, fields: fields, ends: nil).read(self.draft.connectors) {
-                changes throws(QueryError) in
-                try rows.apply(changes)
+            let replay = try TableReplay(table, fields: fields, ends: nil)
+            let receive: TableReplay.Receiver = { changes throws(QueryError) in try rows.apply(changes) }
+            try replay.read(self.draft.connectors, receive: receive)
+            for kept in self.manifest.keptOutput where kept.sink == WrittenOutput.Sink.side(output.name).rawValue {
+                try replay.read(kept, in: self.checkpoint, receive: receive)
             }
             return rows
         }

@@ -70,7 +70,7 @@ final class DisorderWatch: Sendable {
             body(&state.disorder)
             let limit = max(
                 Self.readerDelay,
-                self.inputDelay + CheckpointPostponement.disorderLimit,
+                self.inputDelay + OutputCut.disorderLimit,
                 2 * state.reported
             )
             guard state.hasSeveralSplits, state.disorder.greatest > limit else { return nil }

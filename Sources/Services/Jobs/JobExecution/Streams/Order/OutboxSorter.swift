@@ -13,7 +13,7 @@ final class OutboxSorter {
     /// The number of runs at which they are merged into one.
     private static let runLimit = 32
 
-    /// The memory for a buffered record apart from its bytes, and for a key in ``keyTimes``.
+    /// The memory for a buffered record apart from its bytes, and for a key in ``keys``.
     private static let entryBytes = 64
 
     private let directory: String
@@ -25,11 +25,22 @@ final class OutboxSorter {
     private var runs: [String] = []
     private var scratchPaths: [String] = []
 
-    /// The time of the current writer's last record for each hash of a key.
-    private var keyTimes: [Int: Int64] = [:]
+    private struct KeyTimes {
+        /// The time of the last record for each hash of a key.
+        var times: [Int: Int64] = [:]
 
-    /// The time that is shared by the keys that do not fit in ``keyTimes``, which therefore stay in the writer's order.
-    private var overflowTime = Int64.min
+        /// The time that is shared by the keys that do not fit in ``times``, which therefore stay in the writer's order.
+        var overflow: Int64 = .min
+
+        mutating func add(_ other: Self) {
+            self.times.merge(other.times, uniquingKeysWith: max)
+            self.overflow = max(self.overflow, other.overflow)
+        }
+    }
+
+    /// The keys of the current writer, and those of earlier layouts, whose records it must not overtake either.
+    private var (keys, earlier) = (KeyTimes(), KeyTimes())
+    private var keyLimit: Int = 0
     private(set) var hasOverflowed = false
 
     init(directory: String, on disk: any Disk, memoryBytes: Int, now: Int64) {
@@ -41,13 +52,26 @@ final class OutboxSorter {
 
     /// Returns the records of the given outbox files, which are only merged unless `sorts` is true.
     func merge(_ tokens: [String], sorts: Bool) throws(CheckpointError) -> RecordMerge {
-        var cursors: [RecordCursor] = []
+        let open = { (names: [String]) in
+            RecordCursor(names.map { "\(self.directory)/\($0)" }, .output(now: self.now), on: self.disk)
+        }
         // A writer has several files if a checkpoint was abandoned.
-        let writers = Dictionary(grouping: tokens) { $0.drop { $0 != "-" } }
-        for (_, names) in writers.sorted(by: { $0.key < $1.key }) {
-            let paths = names.map { "\(self.directory)/\($0)" }
-            let open = { RecordCursor(paths, .output(now: self.now), on: self.disk) }
-            if sorts, try !Self.isOrdered(open()) { try self.sort(open()) } else { cursors.append(open()) }
+        let writers = Dictionary(grouping: tokens) { OutboxLabel(token: $0) }.sorted { $0.key < $1.key }
+        let hasLayouts = writers.first?.key.age ?? 0 > 0
+        guard sorts || !hasLayouts else { return try RecordMerge([open(writers.flatMap(\.value))]) }
+        var cursors: [RecordCursor] = []
+        var (age, reached) = (Int.max, KeyTimes())
+        for (label, names) in writers {
+            if !hasLayouts, try sorts ? Self.isOrdered(open(names)) : true {
+                cursors.append(open(names))
+                continue
+            }
+            if exchange(&age, with: label.age ?? 0) != age { self.earlier = reached }
+            // The keys of one layout's writers share the memory, because later layouts need all of them.
+            self.keyLimit = self.memoryBytes / 2 / Self.entryBytes - (age > 0 ? reached.times.count : 0)
+            try self.sort(open(names))
+            if age > 0 { reached.add(self.keys) }
+            self.keys = KeyTimes()
         }
         try self.spill()
         return try RecordMerge(cursors + self.openRuns())
@@ -66,14 +90,13 @@ final class OutboxSorter {
     private static func isOrdered(_ cursor: RecordCursor) throws(CheckpointError) -> Bool {
         var newest = Int64.min
         while try cursor.advance() {
-            guard cursor.time + CheckpointPostponement.disorderLimit >= newest else { return false }
+            guard cursor.time + OutputCut.disorderLimit >= newest else { return false }
             newest = max(newest, cursor.time)
         }
         return true
     }
 
     private func sort(_ cursor: RecordCursor) throws(CheckpointError) {
-        defer { (self.keyTimes, self.overflowTime) = ([:], .min) }
         while try cursor.advance() {
             self.order.append((self.time(at: cursor), self.buffer.count))
             self.buffer.append(cursor.index, of: cursor.block)
@@ -84,20 +107,14 @@ final class OutboxSorter {
 
     /// Returns a record's time, or the time of the previous record with its key if that is later.
     private func time(at cursor: RecordCursor) -> Int64 {
-        let hash = unsafe cursor.block.withRecord(cursor.index) { key, _, _ -> Int? in
-            guard let key = unsafe key else { return nil }
-            var hasher = Hasher()
-            unsafe hasher.combine(bytes: key)
-            return hasher.finalize()
+        guard let hash = cursor.block.hashOfKey(cursor.index) else { return cursor.time }
+        let previous = self.keys.times[hash]
+        let time = max(cursor.time, previous ?? max(self.earlier.times[hash] ?? .min, self.earlier.overflow))
+        guard previous != nil || self.keys.times.count < self.keyLimit else {
+            (self.keys.overflow, self.hasOverflowed) = (max(self.keys.overflow, time), true)
+            return self.keys.overflow
         }
-        guard let hash else { return cursor.time }
-        let previous = self.keyTimes[hash]
-        guard previous != nil || self.keyTimes.count * Self.entryBytes < self.memoryBytes / 2 else {
-            (self.overflowTime, self.hasOverflowed) = (max(self.overflowTime, cursor.time), true)
-            return self.overflowTime
-        }
-        let time = max(previous ?? .min, cursor.time)
-        self.keyTimes[hash] = time
+        self.keys.times[hash] = time
         return time
     }
 
@@ -124,4 +141,15 @@ final class OutboxSorter {
     }
 
     private func openRuns() -> [RecordCursor] { self.runs.map { RecordCursor([$0], .run, on: self.disk) } }
+}
+
+extension OutputBlock {
+    func hashOfKey(_ index: Int) -> Int? {
+        unsafe self.withRecord(index) { key, _, _ -> Int? in
+            guard let key = unsafe key else { return nil }
+            var hasher = Hasher()
+            unsafe hasher.combine(bytes: key)
+            return hasher.finalize()
+        }
+    }
 }

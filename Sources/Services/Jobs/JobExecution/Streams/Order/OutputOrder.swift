@@ -1,6 +1,5 @@
 internal import ConnectorKit
 internal import Environment
-internal import JobsCore
 internal import Locks
 internal import Platform
 internal import Storage
@@ -10,7 +9,8 @@ internal import Storage
 /// Isolation: any thread.
 final class OutputOrder: Sendable {
     private struct State {
-        var pending = CheckpointPostponement.Output()
+        var newest: Int64 = .min
+        var hasNewOutput: Bool = false
         var hasSeveralSplits = false
         var hasWarned = false
     }
@@ -40,25 +40,30 @@ final class OutputOrder: Sendable {
         self.warn = warn
     }
 
-    /// The output since the start of the last checkpoint, if it can be ahead of unread input.
-    var pending: CheckpointPostponement.Output? { self.state.withLock { $0.hasSeveralSplits ? $0.pending : nil } }
+    var hasSeveralSplits: Bool { self.state.withLock { $0.hasSeveralSplits } }
+
+    /// Whether the interleaving of splits can put the output out of order.
+    var sorts: Bool { !self.onlyMerges && self.hasSeveralSplits }
+
+    /// The newest event time of the output of this run, and whether there is output since the last barrier.
+    var newest: Int64 { self.state.withLock { $0.newest } }
+    var hasNewOutput: Bool { self.state.withLock { $0.hasNewOutput } }
 
     func noteSplits(count: Int) { self.state.withLock { $0.hasSeveralSplits = count > 1 } }
 
-    func noteCheckpoint() { self.state.withLock { $0.pending = CheckpointPostponement.Output() } }
-
     func noteWritten(_ records: OutputBlock, from first: Int) {
-        guard !self.onlyMerges else { return }
-        var output = CheckpointPostponement.Output(byteCount: records.byteCount)
-        for index in first..<records.count { output.newest = max(output.newest, records.eventTime(index)) }
-        output.newest = min(output.newest, SystemWallClock().millisecondsSince1970)
-        self.add(output)
+        var newest = Int64.min
+        for index in first..<records.count where !self.onlyMerges { newest = max(newest, records.eventTime(index)) }
+        self.noteOutput(newest: min(newest, SystemWallClock().millisecondsSince1970))
     }
 
-    func add(_ output: CheckpointPostponement.Output) { self.state.withLock { $0.pending.add(output) } }
+    func noteOutput(newest: Int64) {
+        self.state.withLock { ($0.newest, $0.hasNewOutput) = (max($0.newest, newest), true) }
+    }
 
-    /// Returns the output since the last call, which a worker reports to its manager.
-    func takeOutput() -> CheckpointPostponement.Output { self.state.withLock { exchange(&$0.pending, with: .init()) } }
+    /// Returns whether there is output since the last call.
+    @discardableResult
+    func takeNewOutput() -> Bool { self.state.withLock { exchange(&$0.hasNewOutput, with: false) } }
 
     func makeSorter() -> OutboxSorter {
         let now = SystemWallClock().millisecondsSince1970
@@ -68,8 +73,7 @@ final class OutputOrder: Sendable {
     /// Returns the records of the given files in order, or only merged if the disk is too full for a sort.
     func merge(_ tokens: [String], with sorter: OutboxSorter) throws(CheckpointError) -> RecordMerge {
         do {
-            let sorts = !self.onlyMerges && self.state.withLock { $0.hasSeveralSplits }
-            let merge = try sorter.merge(tokens, sorts: sorts)
+            let merge = try sorter.merge(tokens, sorts: self.sorts)
             if sorter.hasOverflowed { self.report("its keys do not fit in memory; increase --memory") }
             return merge
         } catch {
@@ -83,7 +87,7 @@ final class OutputOrder: Sendable {
     ///
     /// No stored checkpoint may refer to the files, because they are not replaced atomically.
     func rewrite(_ tokens: [String]) throws(CheckpointError) {
-        guard tokens.count > (self.state.withLock { $0.hasSeveralSplits } ? 0 : 1) else { return }
+        guard tokens.count > (self.hasSeveralSplits ? 0 : 1) else { return }
         let (sorter, disk) = (self.makeSorter(), LocalDisk())
         defer { sorter.removeScratchFiles() }
         let drafts = tokens.map { _ in sorter.makeScratchPath() }

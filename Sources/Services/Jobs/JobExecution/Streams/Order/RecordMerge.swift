@@ -13,7 +13,7 @@ final class RecordCursor {
     }
 
     /// How far a time can be ahead of both the clock and the preceding record before it is ignored as wrong.
-    private static let leadLimit: Int64 = 60_000
+    static let leadLimit: Int64 = 60_000
     static let blockBytes = 64 << 10
 
     private let content: Content

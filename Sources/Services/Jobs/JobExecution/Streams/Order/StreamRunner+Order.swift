@@ -1,28 +1,100 @@
+internal import ConnectorKit
+internal import CoreTypes
 internal import Engine
-internal import JobPlan
 internal import JobsCore
 internal import Locks
+internal import Platform
+internal import Storage
 internal import WorkerService
 
-/// The order of exactly-once output across checkpoints.
+/// The order and the latency of exactly-once output across checkpoints.
 extension StreamRunner {
-    mutating func observeBacklog(_ now: Int64) {
-        var output = CheckpointPostponement.Output()
-        for pending in self.deliveries.orders.compactMap(\.pending) { output.add(pending) }
-        self.postponement.observe(output, unreadTime: self.worker.unreadTime, now: now)
+    /// The time after a checkpoint from which another one may deliver what it has kept, despite an explicit interval.
+    private static let followUpMilliseconds: Int64 = 400
+
+    /// Returns the step that divides and sorts a checkpoint's output, or that delivers all of it if there are no snapshots.
+    mutating func arrangement(of parts: [SubtaskSnapshot]) -> CheckpointDraft.Arrangement {
+        var input = parts.reduce(InputFrontier()) { $0 + $1.frontier }
+        for part in parts where part.inFlight != nil {
+            // The records that an unaligned barrier has overtaken are unread input too.
+            if case .state(let state) = part.content { input.unreadTime = min(input.unreadTime, state.watermark) }
+        }
+        self.job.warnOfUnevenFiles(unreadTime: input.unreadTime)
+        self.keeper.noteOutput(of: self.deliveries.all, now: self.job.now)
+        // The output of a source transaction must become visible at once.
+        let keeps = CheckpointFormats.hasSections && self.transactionalGroups.isEmpty && !self.job.options.readsViews
+        let cuts = self.deliveries.all.map {
+            ($0, keeps && !parts.isEmpty ? self.keeper.cut(of: $0, input, barriers: self.barriers) : .max)
+        }
+        return { [job, keeper] manifest throws(CheckpointError) in
+            for (delivery, cut) in cuts {
+                do {
+                    try keeper.divide(delivery, at: cut, in: &manifest)
+                    try delivery.prepare(manifest.tokens(of: delivery.sink), checkpoint: manifest.number)
+                } catch {
+                    // Only a restart can replace damaged output, from another copy or by reading the input again.
+                    let failure = ConnectorError(cutting: error)
+                    if failure.retry == .never { job.fail(JobFailure(failure)) }
+                    throw CheckpointError(error)
+                }
+            }
+        }
     }
 
-    /// Returns whether the checkpoint that is due must wait until the sources have read their backlog.
-    mutating func postponesCheckpoint(isStopping: Bool, _ now: Int64) -> Bool {
-        let decision = self.postponement.decide(isStopping: isStopping, now: now)
-        if decision == .startOutOfOrder {
-            self.job.options.warn(
-                "\(self.job.stream.name) cannot postpone its checkpoint until all splits have caught up, so its output "
-                    + "may be out of order, and a job that reads it may drop records as late"
-            )
+    /// Starts a checkpoint for messages that are waiting, or returns the time at which to try again.
+    mutating func checkpointEarly(_ now: Int64) -> Int64? {
+        guard self.coordinator.pendingNumber == nil, !self.deliveries.areBusy, !self.deliveries.orders.isEmpty,
+            !self.job.endpoints.sources.areBounded,
+            var start = self.pace.earliestStart(leastInterval: self.job.options.leastInterval())
+        else { return nil }
+        if !self.job.deliversPromptly || !self.deliveries.orders.contains(where: \.hasNewOutput) {
+            guard let newest = self.keeper.kept.map(\.newest).max(), self.worker.unreadTime >= newest else {
+                return nil
+            }
+            start += Self.followUpMilliseconds
         }
-        if decision != .postpone { self.job.warnOfUnevenFiles(unreadTime: self.worker.unreadTime) }
-        self.job.state.withLock { $0.isPostponing = decision == .postpone }
-        return decision == .postpone
+        guard self.job.counters.advance(ofSplits: self.splitCount) == .caughtUp,
+            self.job.counters.lagRecords ?? 0 < CheckpointPace.backlogLimit
+        else { return nil }
+        guard now >= start else { return start }
+        let store = self.job.options.stateDirectory.map { DiskCheckpointStore(disk: LocalDisk(), directory: $0) }
+        if store?.takeHold() == true {
+            self.pace.hold()
+        } else {
+            self.perform(self.coordinator.step(.outputWaiting(now: now)))
+        }
+        return nil
+    }
+
+    /// Writes the restored kept output of the sinks that are no longer exactly-once, and refuses to lose any other.
+    func releaseKeptOutput() throws(ConnectorError) {
+        guard let state = self.recovery.start.state else { return }
+        for kept in self.keeper.kept where !self.deliveries.all.contains(where: { $0.sink.rawValue == kept.sink }) {
+            guard let sink = self.deliveries.directMessageSink(named: kept.sink) else { continue }
+            try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
+                let wakeup = Wakeup()
+                let writer = try sink.makeStreamWriter(subtask: 0, content: .json) { wakeup.signal() }
+                defer { writer.close() }
+                do {
+                    try kept.read(in: state.manifest, of: state.store) { block in
+                        var count = 0
+                        while true {
+                            if count < block.count { count += try writer.write(block, from: count) }
+                            if try writer.flush(), count == block.count { return }
+                            if ConnectorCaller.current?.isCancelled() == true { throw CancellationError() }
+                            wakeup.wait(milliseconds: Self.tickMilliseconds)
+                        }
+                    }
+                } catch {
+                    throw ConnectorError(cutting: error)
+                }
+            }
+        }
+    }
+}
+
+extension CheckpointManifest {
+    func tokens(of sink: WrittenOutput.Sink) -> [String] {
+        self.deliveries.filter { $0.sink == sink.rawValue }.map(\.token)
     }
 }

@@ -83,7 +83,7 @@ final class DividedDelivery: Sendable {
         if self.base.capabilities.partitioning == nil, isSmall || self.liveMembers == nil { return (names, [:]) }
         var orders: [Int: DeliveryOrder] = [:]
         var empty = DeliveryOrder(sink: self.sink, checkpoint: checkpoint)
-        empty.hasSeveralSplits = self.order?.pending != nil
+        empty.hasSeveralSplits = self.order?.hasSeveralSplits == true
         if let division, let members = self.liveMembers, let count = self.state.withLock({ $0.newCount }) {
             (division.partitionCount, empty.partitionCount) = (count, count)
             for place in members.share.counts.indices { orders[place] = empty }

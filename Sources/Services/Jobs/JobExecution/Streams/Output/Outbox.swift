@@ -62,11 +62,33 @@ final class OutboxSink: StreamSink, CapableSink {
         OutboxWriter(
             disk: self.disk,
             directory: self.directory,
-            subtask: subtask,
+            label: OutboxLabel(writer: subtask),
             validate: self.base.capabilities.validate,
             order: self.order,
-            divided: self.division.map { DividedOutboxWriter($0, disk: self.disk, subtask: subtask) }
+            divided: self.division.map {
+                DividedOutboxWriter($0, disk: self.disk, label: OutboxLabel(writer: subtask), after: $0.lastNumber)
+            }
         )
+    }
+}
+
+/// The part of an outbox file's name that follows the number of its checkpoint.
+struct OutboxLabel: Hashable, Comparable, CustomStringConvertible {
+    var writer: Int
+
+    /// The ``KeptOutput/age`` of the due part of a divided checkpoint, or nil for a file that a subtask has written.
+    var age: Int?
+
+    var description: String { "\(self.writer)" + (self.age.map { "k\($0)" } ?? "") }
+
+    /// Orders the writers of earlier layouts first.
+    static func < (left: Self, right: Self) -> Bool { (right.age ?? -1, left.writer) < (left.age ?? -1, right.writer) }
+}
+
+extension OutboxLabel {
+    init(token: String) {
+        let numbers = token.drop { $0 != "-" }.dropFirst().split(separator: "k").compactMap { Int($0) }
+        self.init(writer: numbers.first ?? 0, age: numbers.dropFirst().first)
     }
 }
 
@@ -76,7 +98,7 @@ final class OutboxWriter: StreamWriter {
 
     private let disk: any Disk
     private let directory: String
-    private let subtask: Int
+    private let label: OutboxLabel
     private let validate: Validation?
     private let order: OutputOrder?
 
@@ -90,7 +112,7 @@ final class OutboxWriter: StreamWriter {
     init(
         disk: any Disk,
         directory: String,
-        subtask: Int,
+        label: OutboxLabel,
         validate: Validation? = nil,
         order: OutputOrder? = nil,
         divided: DividedOutboxWriter? = nil
@@ -99,24 +121,21 @@ final class OutboxWriter: StreamWriter {
         self.validate = validate
         self.disk = disk
         self.directory = directory
-        self.subtask = subtask
+        self.label = label
     }
 
-    private var draft: String { "\(self.directory)/draft-\(self.subtask)-\(self.draftCount)" }
+    private var draft: String { "\(self.directory)/draft-\(self.label)-\(self.draftCount)" }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         try self.validate?(records, first)
         self.noteTimes(of: records, from: first)
-        do throws(CheckpointError) {
-            if let divided {
-                try divided.append(records, from: first)
-            } else {
-                try self.openFile().append(records, from: first)
-            }
-        } catch {
-            throw Self.failure(error)
-        }
+        do { try self.append(records, from: first) } catch { throw Self.failure(error) }
         return records.count - first
+    }
+
+    func append(_ records: OutputBlock, from first: Int) throws(CheckpointError) {
+        guard let divided else { return try self.openFile().append(records, from: first) }
+        try divided.append(records, from: first)
     }
 
     /// Orders output without any times by the time at which it is written, as at-least-once output is.
@@ -131,6 +150,8 @@ final class OutboxWriter: StreamWriter {
 
     private func openFile() throws(CheckpointError) -> RecordFileWriter {
         if let file = self.file { return file }
+        // A division that has failed may have left its draft.
+        if self.label.age != nil { try? self.disk.remove(self.draft) }
         let file = try RecordFileWriter(path: self.draft, on: self.disk)
         self.file = file
         return file
@@ -139,20 +160,22 @@ final class OutboxWriter: StreamWriter {
     func flush() throws(ConnectorError) -> Bool { true }
 
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        do { if let divided { return try divided.endEpoch(checkpoint) } } catch { throw Self.failure(error) }
+        do { return try self.finish(checkpoint) } catch { throw Self.failure(error) }
+    }
+
+    func finish(_ checkpoint: Int64) throws(CheckpointError) -> [String] {
+        if let divided { return try divided.endEpoch(checkpoint) }
         guard let file = self.file else { return [] }
-        let name = "\(checkpoint)-\(self.subtask)"
+        let name = "\(checkpoint)-\(self.label)"
+        Failpoint.outboxWritten.reach()
+        try file.finish()
         do {
-            Failpoint.outboxWritten.reach()
-            try file.finish()
             try self.disk.rename(self.draft, to: "\(self.directory)/\(name)")
             try self.disk.synchronizeDirectory(self.directory)
-            Failpoint.outboxSynced.reach()
-        } catch let error as CheckpointError {
-            throw Self.failure(error)
         } catch {
-            throw ConnectorError(.external, retry: .never, "\(error)")
+            throw .disk(error)
         }
+        Failpoint.outboxSynced.reach()
         self.file = nil
         self.draftCount += 1
         return [name]
@@ -163,7 +186,7 @@ final class OutboxWriter: StreamWriter {
     }
 
     func close() {
-        self.file = nil
+        if self.file.take() != nil, self.label.age != nil { try? self.disk.remove(self.draft) }
         self.divided?.close()
     }
 }

@@ -32,6 +32,7 @@ final class OutboxDelivery: Sendable {
 
     /// The other writers of the sink, or nil if it cannot have any.
     let divided: DividedDelivery?
+    let cutter: OutputCutter
     private let route: Route
     private let disk: any Disk
     private let directory: String
@@ -60,6 +61,11 @@ final class OutboxDelivery: Sendable {
         self.sink = sink
         self.isStopping = isStopping
         (self.order, self.divided) = (order, divided)
+        self.cutter = OutputCutter(
+            directory: directory,
+            division: divided?.division,
+            memoryBytes: order?.memoryBytes ?? 0
+        )
         self.route = Route(delivery: delivery)
         self.disk = disk
         self.directory = directory
@@ -149,8 +155,10 @@ final class OutboxDelivery: Sendable {
         } else {
             try self.send(names, and: plain, checkpoint: checkpoint, recorded: recorded)
         }
-        for token in tokens { try? self.disk.remove("\(self.directory)/\(token)") }
+        self.remove(tokens)
     }
+
+    func remove(_ tokens: [String]) { for token in tokens { try? self.disk.remove("\(self.directory)/\(token)") } }
 
     /// Delivers a checkpoint together with the other writers, and commits after them.
     private func send(

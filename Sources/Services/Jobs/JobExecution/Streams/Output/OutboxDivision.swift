@@ -39,7 +39,7 @@ final class OutboxDivision: Sendable {
 final class DividedOutboxWriter {
     private let division: OutboxDivision
     private let disk: any Disk
-    private let subtask: Int
+    private let label: OutboxLabel
     private let directory: String
     private var file: (writer: DividedRecordWriter, draft: String)?
     private var lastNumber: Int64
@@ -49,9 +49,9 @@ final class DividedOutboxWriter {
     private var partitions: [Int32] = []
     private var turn: Int
 
-    init(_ division: OutboxDivision, disk: any Disk, subtask: Int) {
-        (self.division, self.disk, self.subtask, self.turn) = (division, disk, subtask, subtask)
-        (self.lastNumber, self.partitionCount) = (division.lastNumber, division.partitionCount)
+    init(_ division: OutboxDivision, disk: any Disk, label: OutboxLabel, after lastNumber: Int64) {
+        (self.division, self.disk, self.label, self.turn) = (division, disk, label, label.writer)
+        (self.lastNumber, self.partitionCount) = (lastNumber, division.partitionCount)
         self.directory = division.files.outbox(of: division.sink)
     }
 
@@ -71,7 +71,7 @@ final class DividedOutboxWriter {
 
     private func open() throws(CheckpointError) -> DividedRecordWriter {
         // A node removes a file that is numbered like a committed checkpoint unless that checkpoint names it.
-        let draft = "\(self.directory)/\(self.lastNumber + 1)-\(self.subtask).\(self.division.files.tag).new"
+        let draft = "\(self.directory)/\(self.lastNumber + 1)-\(self.label).\(self.division.files.tag).new"
         do { try self.disk.createDirectory(self.directory) } catch { throw .disk(error) }
         let writer = try DividedRecordWriter(path: draft, on: self.disk, writerCount: self.division.writerCount)
         self.file = (writer, draft)
@@ -82,7 +82,7 @@ final class DividedOutboxWriter {
         defer { (self.lastNumber, self.partitionCount) = (checkpoint, self.division.partitionCount) }
         guard let (writer, draft) = self.file else { return [] }
         var name = DividedFileName(
-            stem: "\(checkpoint)-\(self.subtask)",
+            stem: "\(checkpoint)-\(self.label)",
             tag: self.division.files.tag,
             worker: self.division.files.index,
             partitionCount: self.partitionCount,

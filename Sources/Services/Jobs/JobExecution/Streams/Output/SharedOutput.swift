@@ -1,4 +1,3 @@
-internal import JobsCore
 private import Locks
 internal import Platform
 internal import WorkerService
@@ -40,7 +39,7 @@ final class SharedOutput: Sendable {
             return self.state.withLock { $0.hindrance = (span.hindrance, SystemMonotonicClock().now) }
         }
         let (order, watch) = self.state.withLock { ($0.orders[sink], $0.watches[sink]) }
-        order?.add(CheckpointPostponement.Output(newest: span.newest, byteCount: span.byteCount))
+        order?.noteOutput(newest: span.newest)
         watch?.update { $0.add(span) }
     }
 }

@@ -187,6 +187,7 @@ struct StreamDeliveries {
         return watch.map { WatchedSink(base: sink, watch: $0) } ?? sink
     }
 
+    var all: [OutboxDelivery] { self.deliveries }
     var orders: [OutputOrder] { self.deliveries.compactMap(\.order) }
 
     /// Records the number of the stream's splits, because the disorder of a single split is that of the input.
@@ -195,11 +196,11 @@ struct StreamDeliveries {
         for watch in self.watches { watch.noteSplits(count: count) }
     }
 
-    /// Prepares the output of a checkpoint that is about to be stored.
-    func prepare(_ outputs: [WrittenOutput], checkpoint: Int64) throws(ConnectorError) {
-        for delivery in self.deliveries {
-            try delivery.prepare(outputs.filter { $0.sink == delivery.sink }.map(\.token), checkpoint: checkpoint)
-        }
+    /// Returns a sink that is written at least once, if it takes the records of an outbox.
+    func directMessageSink(named name: String) -> (any StreamSink)? {
+        self.directSinks.first {
+            $0.name.rawValue == name && ($0.sink as? any ExactlyOnceSink)?.wantsTimeOrder == true
+        }?.sink
     }
 
     /// Fences off earlier runs, and delivers the output of the checkpoint from which the job resumes.
@@ -371,9 +372,12 @@ struct StreamDeliveries {
 
     /// Starts delivering a checkpoint's output, traced under `span`, and renews the markers of sinks that have been
     /// idle for a long time.
-    mutating func start(_ outputs: [WrittenOutput], checkpoint: Int64, under span: OpenSpan?) {
+    mutating func start(_ manifest: CheckpointManifest, written: [WrittenOutput], under span: OpenSpan?) {
+        let checkpoint = manifest.number
         for delivery in self.deliveries {
-            let tokens = outputs.filter { $0.sink == delivery.sink }.map(\.token)
+            let tokens = manifest.tokens(of: delivery.sink)
+            // These files have been divided into due and kept output.
+            delivery.remove(written.filter { $0.sink == delivery.sink && !tokens.contains($0.token) }.map(\.token))
             let job = self.job
             guard !tokens.isEmpty else {
                 guard self.renewal.isDue(delivery.sink, now: job.now) else { continue }

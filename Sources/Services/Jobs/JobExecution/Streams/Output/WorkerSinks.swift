@@ -1,7 +1,7 @@
 package import ConnectorKit
-internal import JobsCore
 private import Locks
 internal import Platform
+package import Storage
 package import WorkerService
 
 /// The sinks that a worker of a stream writes itself, following the plans of the stream's manager.
@@ -16,6 +16,7 @@ package final class WorkerSinks: WorkerOutput {
         var division: OutboxDivision?
         var writer: OutboxPartWriter?
         var disk: RetryingDisk?
+        var cutter: OutputCutter?
     }
 
     private let open: Open
@@ -89,36 +90,54 @@ package final class WorkerSinks: WorkerOutput {
         if files.index < min(outbox.writerCount, outbox.partitionCount) { writer.startOpening() }
         let order = OutputOrder(outbox, in: self.scratchDirectory, warn: context.warn)
         let disk = RetryingDisk(LocalDisk()) { [weak self] in self?.isStopping.withLock { $0 } }
-        self.joined.withLock { $0[plan.sink] = Joined(order: order, division: division, writer: writer, disk: disk) }
+        let cutter = OutputCutter(
+            directory: files.outbox(of: plan.sink),
+            division: division,
+            memoryBytes: outbox.sortBytes
+        )
+        self.joined.withLock {
+            $0[plan.sink] = Joined(order: order, division: division, writer: writer, disk: disk, cutter: cutter)
+        }
         return OutboxSink(base, disk: disk, directory: files.outbox(of: plan.sink), order: order, division: division)
     }
 
     package func deliver(_ order: DeliveryOrder, _ answer: @escaping @Sendable (MemberAnswer) -> Void) {
         guard let joined = self.joined.withLock({ $0[order.sink] }), let writer = joined.writer else {
-            let reason = self.problems.withLock { $0[order.sink]?.message } ?? "it does not have that sink"
-            return answer(
-                MemberAnswer(ConnectorError(.external, retry: .never, "a worker cannot deliver its output: \(reason)"))
-            )
+            return answer(MemberAnswer(self.absence(of: order.sink)))
         }
         if order.partitionCount > 0 { joined.division?.partitionCount = order.partitionCount }
         writer.start(order, answer)
     }
 
+    package func cut(_ order: CutOrder, store: any BlobStore, restored: (any BlobStore)?) -> MemberAnswer {
+        do {
+            guard let cutter = self.joined.withLock({ $0[order.sink]?.cutter }) else {
+                throw self.absence(of: order.sink)
+            }
+            return .written(Array(try cutter.perform(order, store: store, restored: restored).text.utf8), nil)
+        } catch {
+            return MemberAnswer(ConnectorError(cutting: error))
+        }
+    }
+
+    private func absence(of sink: WrittenOutput.Sink) -> ConnectorError {
+        let reason = self.problems.withLock { $0[sink]?.message } ?? "it does not have that sink"
+        return ConnectorError(.external, retry: .never, "a worker cannot deliver its output: \(reason)")
+    }
+
     package func takeSpans() -> [(sink: WrittenOutput.Sink, span: OutputSpan)] {
-        self.joined.withLock { $0 }.compactMap { sink, joined in
-            var span: OutputSpan?
+        self.joined.withLock { $0 }.flatMap { sink, joined in
+            var (span, blocked): (OutputSpan?, OutputSpan?)
             if let hindrance = joined.disk?.hindrance {
-                span = OutputSpan()
-                span?.hindrance = "worker \(joined.division?.files.index ?? 0): \(hindrance)"
-                return span.map { (sink, $0) }
+                blocked = OutputSpan()
+                blocked?.hindrance = "worker \(joined.division?.files.index ?? 0): \(hindrance)"
             }
             joined.watch?.update { span = $0.takeSpan() }
-            if let output = joined.order?.takeOutput(), output.byteCount > 0 {
+            if let order = joined.order, order.takeNewOutput() {
                 span = OutputSpan()
-                span?.byteCount = output.byteCount
-                span?.newest = output.newest
+                span?.newest = order.newest
             }
-            return span.map { (sink, $0) }
+            return [span, blocked].compactMap { $0.map { (sink: sink, span: $0) } }
         }
     }
 

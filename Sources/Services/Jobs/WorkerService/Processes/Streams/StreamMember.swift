@@ -126,6 +126,9 @@ final class StreamMember: Sendable {
         case .call(let number, .deliver(let order)):
             guard let output = self.prepared.output else { throw StreamWorkerCommandError.otherStream }
             output.deliver(order) { self.send(.answer(number, $0)) }
+        case .call(let number, .cut(let order)):
+            guard let share, let output = self.prepared.output else { throw StreamWorkerCommandError.otherStream }
+            share.cut(order, of: output) { self.send(.answer(number, $0)) }
         case .placed(let checkpoint): self.share?.files.locator?.placement = checkpoint
         case .unalign(let checkpoint): self.worker?.unalign(checkpoint)
         case .alignSources(let minimumTimes):
@@ -178,7 +181,6 @@ final class StreamMember: Sendable {
     /// Other processes may connect from then on.
     private func open(_ opening: StreamOpening) throws {
         let files = try self.makeFiles(opening)
-        let share = try files.map { try MemberShare($0) }
         var start = StreamStart()
         start.watermark = opening.watermark
         start.stageWatermarks = opening.stageWatermarks
@@ -192,6 +194,7 @@ final class StreamMember: Sendable {
                 isContinued: state.isContinued
             )
         }
+        let share = try files.map { try MemberShare($0, restored: start.state?.store) }
         let worker = StreamWorker(
             stream: self.prepared.stream,
             endpoints: try self.endpoints(opening, files),

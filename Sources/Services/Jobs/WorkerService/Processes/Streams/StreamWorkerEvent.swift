@@ -1,7 +1,7 @@
 internal import ConnectorKit
-package import JobsCore
 package import CoreTypes
 package import Engine
+package import JobsCore
 
 /// An event that a worker running some subtasks of a stream reports to its manager.
 package enum StreamWorkerEvent: Hashable, Sendable {
@@ -54,6 +54,7 @@ package struct SentSnapshot: Hashable, Sendable {
     package var watermark = WatermarkTracker.none
     package var outputs: [WrittenOutput] = []
     package var inFlight: InFlight?
+    var frontier: InputFrontier = InputFrontier()
 
     init(subtask: StreamSubtaskID, checkpoint: Int64) {
         self.subtask = subtask
@@ -63,6 +64,7 @@ package struct SentSnapshot: Hashable, Sendable {
     init(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint: Int64) {
         self.init(subtask: subtask, checkpoint: checkpoint)
         self.outputs = snapshot.outputs
+        self.frontier = snapshot.frontier
         self.inFlight = snapshot.inFlight.map { InFlight(chunks: $0.content.chunks, watermark: $0.watermark) }
         switch snapshot.content {
         case .source(let splits): self.splits = splits
@@ -101,7 +103,8 @@ package struct SentSnapshot: Hashable, Sendable {
         return SubtaskSnapshot(
             content: self.subtask.stage == .source ? .source(self.splits) : .state(state),
             outputs: self.outputs,
-            inFlight: self.inFlight.map { InFlightElements(EncodedState($0.chunks), watermark: $0.watermark) }
+            inFlight: self.inFlight.map { InFlightElements(EncodedState($0.chunks), watermark: $0.watermark) },
+            frontier: self.frontier
         )
     }
 }

@@ -18,18 +18,20 @@ package final class WorkerFiles: Sendable {
     package let locator: ShareLocator?
     private let shares: ShareStore?
     private let writer: StateWriter
+    package let store: any BlobStore
 
     package init(index: Int, directory: String, locator: ShareLocator?) {
         (self.index, self.directory, self.locator) = (index, directory, locator)
         self.shares = locator.map { [tag] in ShareStore(writing: index, to: $0.own, tag: tag, sources: $0.sources) }
         var common = DiskCheckpointStore(disk: LocalDisk(), directory: directory)
         common.draftName = "blob-\(self.tag).new"
-        self.writer = StateWriter(self.shares.map { $0 as any BlobStore } ?? common)
+        self.store = self.shares.map { $0 as any BlobStore } ?? common
+        self.writer = StateWriter(self.store)
     }
 
     /// Writes this process's part of a checkpoint.
     ///
-    /// `order` has the process's pending output, and its blobs in the previous checkpoint. The result has its blobs in
+    /// `order` has the process's pending and kept output, and its blobs in the previous checkpoint. The result has its blobs in
     /// this checkpoint, and on a cluster its share.
     package func write(
         _ states: [OwnedState],
@@ -41,6 +43,7 @@ package final class WorkerFiles: Sendable {
             for: order,
             known: order.blobs
         )
+        list.blobs += order.ownBlobs
         guard let locator else { return list }
         guard let node = locator.disks.ownNode() else { throw .state("worker \(self.index) cannot reach its own node") }
         let isComplete = try locator.own.commit(list, tag: self.tag)

@@ -125,20 +125,16 @@ package final class MemberCalls: Sendable {
         to manifest: inout CheckpointManifest
     ) throws(CheckpointError) {
         let outputs = Dictionary(grouping: manifest.deliveries) { DividedFileName($0.token)?.worker ?? -1 }
+        let kept = Dictionary(grouping: manifest.blobs.filter { $0.share != nil }, by: \.share)
         guard let files,
-            states.contains(where: { !$0.snapshot.pieces.isEmpty }) || outputs.keys.contains(where: { $0 >= 0 })
+            !kept.isEmpty || states.contains(where: { !$0.snapshot.pieces.isEmpty })
+                || outputs.keys.contains(where: { $0 >= 0 })
         else { return }
         let orders = self.share.counts.indices.map { [manifest] place in
-            var order = CheckpointManifest(
-                number: manifest.number,
-                job: manifest.job,
-                parallelism: manifest.parallelism,
-                createdAt: manifest.createdAt,
-                watermark: manifest.watermark
-            )
+            var order = manifest.blank
             let subtasks = self.share.subtasks(at: place)
-            order.blobs = known.filter { subtasks.contains($0.owner.subtask) }
-            (order.isSavepoint, order.deliveries) = (manifest.isSavepoint, outputs[place] ?? [])
+            order.blobs = known.filter { subtasks.contains($0.owner.subtask) } + (kept[place] ?? [])
+            order.deliveries = outputs[place] ?? []
             return order
         }
         let others = orders.enumerated().dropFirst().map { self.start(.write(Array($1.text.utf8)), at: $0) }
@@ -147,9 +143,9 @@ package final class MemberCalls: Sendable {
             try files.write(states.filter { subtasks.contains($0.owner.subtask) }, for: own)
         }
         // No worker may still be writing when the files of a failed checkpoint are removed.
-        for result in [first] + others.map(Self.list) {
+        for result in [first] + others.map({ call in Result { try call.list() }.mapError { CheckpointError($0) } }) {
             let list = try result.get()
-            manifest.blobs += list.blobs
+            manifest.blobs += list.blobs.filter { !$0.owner.isKeptOutput }
             manifest.shares += list.shares
         }
         let written = Set(manifest.blobs.map(\.owner))
@@ -158,17 +154,22 @@ package final class MemberCalls: Sendable {
         }
         throw .state("no worker has written the state of \(missing.owner.operatorID), subtask \(missing.owner.subtask)")
     }
+}
 
-    private static func list(_ pending: Pending) -> Result<CheckpointManifest, CheckpointError> {
-        do {
-            guard case .written(let text, let checkpoint) = try pending.wait() else {
-                return .failure(.state("a worker sent an unexpected answer"))
-            }
-            var list = try CheckpointManifest(parsing: text)
-            list.shares = checkpoint?.shares ?? []
-            return .success(list)
-        } catch {
-            return .failure(.state((error as? ConnectorError)?.message ?? "\(error)"))
+extension MemberCalls.Pending {
+    /// Waits for a manifest with the files that the worker has written.
+    package func list() throws -> CheckpointManifest {
+        guard case .written(let text, let checkpoint) = try self.wait() else {
+            throw CheckpointError.state("a worker sent an unexpected answer")
         }
+        var list = try CheckpointManifest(parsing: text)
+        list.shares = checkpoint?.shares ?? []
+        return list
+    }
+}
+
+extension CheckpointError {
+    package init(_ error: any Error) {
+        self = error as? Self ?? .state((error as? ConnectorError)?.message ?? "\(error)")
     }
 }

@@ -4,7 +4,7 @@ internal import Environment
 internal import JobsCore
 private import Locks
 internal import Platform
-internal import Storage
+package import Storage
 
 /// A worker's own instances of its stream's sinks.
 package protocol WorkerOutput: Sendable {
@@ -15,6 +15,9 @@ package protocol WorkerOutput: Sendable {
 
     /// Starts a delivery, and calls `answer` from another thread when it has ended.
     func deliver(_ order: DeliveryOrder, _ answer: @escaping @Sendable (MemberAnswer) -> Void)
+
+    /// Divides the pending output; `restored` has the blobs of the checkpoint from which the run has resumed.
+    func cut(_ order: CutOrder, store: any BlobStore, restored: (any BlobStore)?) -> MemberAnswer
 
     /// Returns what has been written since the last call, for the sinks whose order the manager watches.
     func takeSpans() -> [(sink: WrittenOutput.Sink, span: OutputSpan)]
@@ -42,11 +45,13 @@ package struct WorkerOutputContext: Sendable {
 /// Isolation: any thread. Call `close` last.
 final class MemberShare: Sendable {
     let files: WorkerFiles
+    private let restored: (any BlobStore)?
     private let thread: WorkThread
     private let frozen = Mutex<[Int64: [OwnedState]]>([:])
 
-    init(_ files: WorkerFiles) throws(EnvironmentError) {
+    init(_ files: WorkerFiles, restored: (any BlobStore)?) throws(EnvironmentError) {
         self.files = files
+        self.restored = restored
         self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
     }
 
@@ -69,6 +74,10 @@ final class MemberShare: Sendable {
                 answer(.failed(SentFailure(.external, "worker \(self.files.index): \(reason)"), retry: nil))
             }
         }
+    }
+
+    func cut(_ order: CutOrder, of output: any WorkerOutput, _ answer: @escaping @Sendable (MemberAnswer) -> Void) {
+        self.thread.post { answer(output.cut(order, store: self.files.store, restored: self.restored)) }
     }
 
     /// Releases the snapshots of a checkpoint, and calls `end` once they are no longer being read.

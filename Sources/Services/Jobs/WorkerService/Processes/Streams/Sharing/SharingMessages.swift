@@ -1,5 +1,6 @@
 package import ConnectorKit
 package import JobsCore
+package import Storage
 internal import WireFormat
 
 /// What a worker needs to write its own state and output.
@@ -80,11 +81,35 @@ package struct DeliveryOrder: Hashable, Sendable {
     package init(sink: WrittenOutput.Sink, checkpoint: Int64) { (self.sink, self.checkpoint) = (sink, checkpoint) }
 }
 
+/// A command to divide a process's output for a sink into what a checkpoint delivers and what it keeps.
+package struct CutOrder: Hashable, Sendable {
+    package let sink: WrittenOutput.Sink
+
+    /// The event time up to which records are delivered.
+    package let cut: Int64
+
+    /// The process's files of pending output in the new checkpoint, and its kept output in the previous one.
+    package var pending: CheckpointManifest
+    package var previous: CheckpointManifest
+
+    /// The ``KeptOutput/layout`` of this run, and its newest committed checkpoint, or 0.
+    package var layout: Int64 = 0
+    package var committed: Int64 = 0
+
+    package init(sink: WrittenOutput.Sink, cut: Int64, pending: CheckpointManifest, previous: CheckpointManifest) {
+        self.sink = sink
+        self.cut = cut
+        self.pending = pending
+        self.previous = previous
+    }
+}
+
 /// A request from the manager of a stream to one of its workers.
 package enum MemberCall: Hashable, Sendable {
     /// Write the worker's part of a checkpoint; the value is the text of a manifest for ``WorkerFiles/write(_:for:)``.
     case write([UInt8])
     case deliver(DeliveryOrder)
+    case cut(CutOrder)
 }
 
 package enum MemberAnswer: Hashable, Sendable {
@@ -171,13 +196,20 @@ extension OutputSpan {
 }
 
 extension MemberCall {
+    private enum Tag: UInt8 { case write, deliver, cut }
+
     func write(to writer: inout MessageWriter) {
         switch self {
         case .write(let manifest):
-            writer.write(false)
+            writer.write(Tag.write.rawValue)
             writer.write(manifest)
+        case .cut(let order):
+            writer.write(Tag.cut.rawValue)
+            writer.write(order.sink.rawValue)
+            for number in [order.cut, order.layout, order.committed] { writer.write(number) }
+            for manifest in [order.pending, order.previous] { writer.write(Array(manifest.text.utf8)) }
         case .deliver(let order):
-            writer.write(true)
+            writer.write(Tag.deliver.rawValue)
             writer.write(order.sink.rawValue)
             writer.write(order.checkpoint)
             writer.write(order.tokens) { token, writer in writer.write(token) }
@@ -188,10 +220,26 @@ extension MemberCall {
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
-        guard try reader.readFlag() else {
-            self = .write(try reader.readBytes())
-            return
+        switch Tag(rawValue: try reader.read()) {
+        case .write: self = .write(try reader.readBytes())
+        case .deliver: self = .deliver(try Self.delivery(from: &reader))
+        case .cut: self = .cut(try Self.cut(from: &reader))
+        case nil: throw .invalid("the kind of call", offset: reader.position)
         }
+    }
+
+    private static func cut(from reader: inout MessageReader) throws(MessageError) -> CutOrder {
+        let sink = try WrittenOutput.Sink(from: &reader)
+        let (cut, layout, committed): (Int64, Int64, Int64) = try (reader.read(), reader.read(), reader.read())
+        guard let pending = try? CheckpointManifest(parsing: reader.readBytes()),
+            let previous = try? CheckpointManifest(parsing: reader.readBytes())
+        else { throw .invalid("a manifest", offset: reader.position) }
+        var order = CutOrder(sink: sink, cut: cut, pending: pending, previous: previous)
+        (order.layout, order.committed) = (layout, committed)
+        return order
+    }
+
+    private static func delivery(from reader: inout MessageReader) throws(MessageError) -> DeliveryOrder {
         var order = DeliveryOrder(
             sink: try WrittenOutput.Sink(from: &reader),
             checkpoint: Int64(try reader.readCount())
@@ -200,7 +248,7 @@ extension MemberCall {
         order.ticket = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
         order.partitionCount = try reader.readCount(limit: Int(Int32.max))
         order.hasSeveralSplits = try reader.readFlag()
-        self = .deliver(order)
+        return order
     }
 }
 
