@@ -366,7 +366,7 @@ let services: [Target] = [
     ),
     target(
         "Services/SQL/CatalogCore",
-        ["Columns", "RecordCodecs", "TableFormats", "WireFormat", "Locks"],
+        ["Columns", "CoreTypes", "RecordCodecs", "TableFormats", "WireFormat", "Locks"],
         isCold: true
     ),
     target(
@@ -564,7 +564,7 @@ let connectors: [Target] =
     + connector(
         "kafka",
         "KafkaConnector",
-        ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "Platform", "RegularExpressions", "TableKit"],
         testKit: ["KafkaTestKit", "SeedKit"]
     )
 

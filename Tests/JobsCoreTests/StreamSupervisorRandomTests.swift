@@ -53,8 +53,8 @@ private struct SupervisedWorld {
         self.seed = seed
         self.random = SplitMix64(seed: seed)
         var configuration = StreamSupervisor.Configuration()
-        configuration.failureLimit = .max
-        configuration.pauseMaximum = 500
+        configuration.restarts.failureLimit = .max
+        configuration.restarts.pauseMaximum = 500
         self.supervisor = StreamSupervisor(job: seed, checkpoints: [], configuration: configuration)
         self.up = self.all
     }

@@ -145,7 +145,9 @@ import Testing
             effects = supervisor.step(
                 .workerEnded(incarnation: incarnation, how: "was terminated by signal 9", isNodeLost: false)
             )
-            effects += supervisor.step(.tick(now: Int64(incarnation) * StreamSupervisor.Configuration().pauseMaximum))
+            effects += supervisor.step(
+                .tick(now: Int64(incarnation) * StreamSupervisor.Configuration().restarts.pauseMaximum)
+            )
         }
 
         #expect(places[0] == places[1])
@@ -236,8 +238,8 @@ import Testing
             effects = supervisor.step(
                 .workerEnded(incarnation: incarnation, how: "was terminated by signal 4", isNodeLost: false)
             )
-            guard incarnation <= StreamSupervisor.Configuration().failureLimit else { break }
-            now += StreamSupervisor.Configuration().pauseMaximum
+            guard incarnation <= StreamSupervisor.Configuration().restarts.failureLimit else { break }
+            now += StreamSupervisor.Configuration().restarts.pauseMaximum
             for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
             }
@@ -278,9 +280,9 @@ import Testing
         var supervisor = try Self.running()
         var effects: [StreamSupervisor.Effect] = []
         var now: Int64 = 0
-        for incarnation in 1...StreamSupervisor.Configuration().failureLimit {
+        for incarnation in 1...StreamSupervisor.Configuration().restarts.failureLimit {
             effects = supervisor.step(.programEnded(incarnation: incarnation, .failed, detail: "{\(incarnation)}"))
-            now += StreamSupervisor.Configuration().pauseMaximum
+            now += StreamSupervisor.Configuration().restarts.pauseMaximum
             for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
             }

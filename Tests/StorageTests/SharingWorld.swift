@@ -54,7 +54,7 @@ struct SharingWorld {
 
     private static func supervisor(after checkpoint: StreamCheckpoint?) -> StreamSupervisor {
         var configuration = StreamSupervisor.Configuration()
-        (configuration.failureLimit, configuration.pauseMaximum) = (.max, 200)
+        (configuration.restarts.failureLimit, configuration.restarts.pauseMaximum) = (.max, 200)
         return StreamSupervisor(job: 1, checkpoints: checkpoint.map { [$0] } ?? [], configuration: configuration)
     }
 

@@ -1,5 +1,6 @@
 import ClusterService
 import Hummingbird
+import JobManagement
 import SQLProcess
 import ServingCore
 import ServingService
@@ -10,9 +11,18 @@ struct NodeRoutes {
     let backups: BackupService?
     let sql: SQLNodeService
 
+    private func drain(_ isDrained: Bool, _ context: ControlContext) async throws -> Response {
+        let text = try context.parameters.require("number")
+        guard let number = UInt32(text), await self.node.status.nodes.contains(where: { $0.id == number }) else {
+            throw Problem(.notFound, "cannot find the node '\(text)': 'weir nodes' lists the numbers of the nodes")
+        }
+        try await JobsClient(self.node).drain(number, isDrained)
+        return try Response.json(await JobsClient(self.node).nodeStatus())
+    }
+
     func add(to router: Router<ControlContext>) {
         router.get("/v1/nodes") { _, _ in
-            var status = await self.node.status
+            var status = await JobsClient(self.node).nodeStatus()
             status.backupProblem = self.backups?.problem
             status.sql = self.sql.address?.description
             return try Response.json(status)
@@ -25,6 +35,8 @@ struct NodeRoutes {
             try await self.node.remove(number)
             return try Response.json(await self.node.status)
         }
+        router.put("/v1/nodes/:number/drain") { _, context in try await self.drain(true, context) }
+        router.delete("/v1/nodes/:number/drain") { _, context in try await self.drain(false, context) }
         router.get("/v1/services") { _, _ in
             try Response.json(await ServingNodeService.document(askedThrough: self.node))
         }

@@ -23,16 +23,31 @@ struct NodesCommand: ToolCommand {
     )
     var remove: UInt32?
 
+    @Option(
+        help: ArgumentHelp("Move the workers of jobs off this node, and start no new ones there.", valueName: "number")
+    )
+    var drain: UInt32?
+
+    @Option(help: ArgumentHelp("Let a drained node run workers again.", valueName: "number"))
+    var undrain: UInt32?
+
     @Flag(help: "Show which processes and jobs hold the memory of each node.")
     var memory = false
 
     @OptionGroup var watching: WatchOptions
     @OptionGroup var options: ServerOptions
 
+    func validate() throws {
+        guard [self.remove, self.drain, self.undrain].count(where: { $0 != nil }) <= 1 else {
+            throw ValidationError("only one of --remove, --drain and --undrain can be used at a time")
+        }
+    }
+
     func perform(_ console: Console) -> CommandStatus {
-        if let remove {
-            let removed = self.options.ask(.delete, "/v1/nodes/\(remove)", as: NodeStatus.self, console)
-            if case .failure(let problem) = removed { return problem.status }
+        if let number = self.remove ?? self.drain ?? self.undrain {
+            let path = "/v1/nodes/\(number)\(self.remove == nil ? "/drain" : "")"
+            let changed = self.options.ask(self.drain == nil ? .delete : .put, path, as: NodeStatus.self, console)
+            if case .failure(let problem) = changed { return problem.status }
             if self.options.json, !self.watching.watch { return .done }
         }
         return self.watching.show(console) {
@@ -73,11 +88,16 @@ struct NodesCommand: ToolCommand {
         let rows = status.nodes.map { node in
             let part = node.leads ? "leader" : node.votes ? "voter" : "follower"
             let role = node.works ? part : "\(part), no jobs"
-            let state = node.status == "up" && !node.answers ? "up, not responding" : node.status
+            var state = node.status == "up" && !node.answers ? "up, not responding" : node.status
+            if node.drained == true { state += ", drained" }
+            if node.avoided != nil { state += ", avoided" }
             return [String(node.id), state, role, node.address, node.http] + (hasLabels ? [labels(node)] : [])
         }
         let head = ["NODE", "STATUS", "ROLE", "ADDRESS", "HTTP"] + (hasLabels ? ["LABELS"] : [])
-        let text = TextTable.text([head] + rows) + (status.backupProblem.map { "\nbackups are failing: \($0)\n" } ?? "")
+        let faults = Set(status.nodes.flatMap { $0.avoided ?? [] }).sorted().map { "\n\($0.escapingControls())\n" }
+        let text =
+            TextTable.text([head] + rows) + faults.joined()
+            + (status.backupProblem.map { "\nbackups are failing: \($0)\n" } ?? "")
         return status.hasLeader ? text : text + "\nno leader: a majority of the voters must be running\n"
     }
 }

@@ -300,8 +300,12 @@ package final class ProgramSession: Sendable {
         }
         // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.
         let hasFailure = self.report.hasFailure
-        let notices = [self.report.notice, notice].compactMap { $0?.text }
-        let event = ProgramEvent.progress(self.report.streams + self.report.failures + notices)
+        var lines = self.report.streams + self.report.failures + [self.report.notice, notice].compactMap { $0?.text }
+        // An empty report means that the program is still starting.
+        if !lines.isEmpty, case let addresses = ExternalAddresses.all, !addresses.isEmpty {
+            lines.append(ProgramNotice.addresses(addresses).text)
+        }
+        let event = ProgramEvent.progress(lines)
         self.link.withLock { $0 }?.send(event, canWait: notice != nil)
         // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }

@@ -4,6 +4,8 @@ internal import Locks
 internal import Platform
 
 /// A stream that runs in several processes, and restarts from its newest checkpoint if one of them is lost.
+///
+/// In a cluster, the new workers start only if ``StreamSupervisor`` allows the restart.
 package final class RestartingStream: Sendable {
     private struct State {
         var job: StreamJob
@@ -15,14 +17,6 @@ package final class RestartingStream: Sendable {
     private let state: Mutex<State>
     private let wakeup = Wakeup()
     package let id: JobID
-
-    /// The maximum number of consecutive runs that may fail without completing a checkpoint.
-    ///
-    /// After that, the failure is assumed to be permanent.
-    private static let failureLimit = 5
-
-    /// The delay before a restart if the previous run made no progress.
-    private static let pauseMilliseconds: Int64 = 500
 
     /// Creates the stream.
     ///
@@ -43,18 +37,18 @@ package final class RestartingStream: Sendable {
 
     package func run() -> JobSummary {
         var incarnation = 1
-        var failureCount = 0
+        var budget = RestartBudget.localStream
         while true {
             let job = self.state.withLock { $0.job }
             let summary = job.run()
-            failureCount = job.hasProgressed ? 0 : failureCount + 1
+            if job.hasProgressed { budget.noteProgress() }
             // Restart even a stream that is being stopped, because it must run to take its final checkpoint.
             guard let loss = job.lossOfWorker, job.canRestart else { return summary }
-            guard failureCount < Self.failureLimit else {
+            guard let pause = job.hasProgressed ? 0 : budget.pause(after: .failure) else {
                 self.note(
-                    "\(loss); the stream will not be restarted after \(failureCount) consecutive failures without a "
-                        + "new checkpoint; find out why the workers exit (for example, insufficient memory), and then "
-                        + "continue with --resume"
+                    "\(loss); the stream will not be restarted after \(budget.failureCount) consecutive failures "
+                        + "without a new checkpoint; find out why the workers exit (for example, insufficient memory), "
+                        + "and then continue with --resume"
                 )
                 return summary
             }
@@ -62,13 +56,11 @@ package final class RestartingStream: Sendable {
                 "\(loss); the stream resumes from its newest "
                     + "checkpoint\(job.hasProgressed ? "" : ", or from the beginning if there is none")"
             )
-            if failureCount > 0 { self.wakeup.wait(milliseconds: Self.pauseMilliseconds) }
+            if pause > 0 { self.wakeup.wait(milliseconds: pause) }
             incarnation += 1
             do {
                 let next = try self.make(incarnation)
-                if failureCount > 0 {
-                    next.state.withLock { $0.restartProblem = "the stream has restarted without progress: \(loss)" }
-                }
+                next.state.withLock { $0.restartProblem = budget.problem(after: loss) }
                 let isCancelled = self.state.withLock { state in
                     state.job = next
                     return state.isCancelled

@@ -62,6 +62,8 @@ struct JobRequestResponder: Sendable {
             case .load:
                 let (count, memory) = (self.workers.runningCount, self.workers.memory.report)
                 give(Self.json(NodeLoad(workers: count, slots: self.slotCount, memory: memory)))
+            case .probe(let request): self.workers.monitor.respond(to: request) { give(Self.json($0)) }
+            case .fitness: give(Self.json(self.workers.monitor.report))
             case .slots: give(.size(Int64(self.slotCount)))
             case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))
             case .save(let job, let directory, let request):

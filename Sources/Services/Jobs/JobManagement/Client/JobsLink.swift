@@ -248,11 +248,18 @@ package struct JobsLink: Sendable {
             guard let peer = reader.readReplica(), let timeout = reader.read(UInt32.self) else {
                 return give(.failure(Self.malformed))
             }
+            if let error = SilentPeers.error(for: peer, of: node) { return give(.failure(error)) }
             let inner = Array(body.suffix(reader.count))
             node.post { $0.ask(inner, of: peer, .jobs, milliseconds: Int64(timeout), give) }
         case .roster:
             let labels = NodeLabels(text: String(decoding: body, as: UTF8.self)) ?? NodeLabels()
-            node.post { give(.success(NodeRoster(own: $0.id, $0.members, labels: labels).bytes)) }
+            node.post { node in
+                let (own, members) = (node.id, node.members)
+                node.ask(NodeRequest.fitness.bytes, of: own, .jobs, milliseconds: Self.checkMilliseconds) { reply in
+                    let silent = JobsClient.value(try? reply.get(), as: FitnessReport.self)?.silent ?? []
+                    give(.success(NodeRoster(own: own, members, labels: labels, silent: silent).bytes))
+                }
+            }
         case let tag?:
             // tidy:allow bridges from the thread of a link
             Task {

@@ -67,6 +67,10 @@ enum NodeRequest: Hashable {
     /// Returns the health of the jobs that the node manages.
     case health
     case file(FileRequest)
+    /// Test the disk and some connections, and reply with a ``NodeProbe``.
+    case probe(ProbeRequest)
+    /// Reply with a ``FitnessReport``.
+    case fitness
 
     /// The maximum size of a read.
     ///
@@ -76,7 +80,7 @@ enum NodeRequest: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups, inspect, health, share, file
+            hasDirectory, history, load, startups, inspect, health, share, file, probe, fitness
     }
 
     var bytes: [UInt8] {
@@ -124,6 +128,10 @@ enum NodeRequest: Hashable {
         case .file(let request):
             writer.write(Tag.file.rawValue)
             request.write(to: &writer)
+        case .probe(let request):
+            writer.write(Tag.probe.rawValue)
+            request.write(to: &writer)
+        case .fitness: writer.write(Tag.fitness.rawValue)
         case .load: writer.write(Tag.load.rawValue)
         case .health: writer.write(Tag.health.rawValue)
         case .startups: writer.write(Tag.startups.rawValue)
@@ -182,6 +190,8 @@ enum NodeRequest: Hashable {
         case .log: self = .log(job: try reader.read())
         case .history: self = .history(job: try reader.read())
         case .file: self = .file(try FileRequest(from: &reader))
+        case .probe: self = .probe(try ProbeRequest.read(from: &reader))
+        case .fitness: self = .fitness
         case .load: self = .load
         case .health: self = .health
         case .startups: self = .startups

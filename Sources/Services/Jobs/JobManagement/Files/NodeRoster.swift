@@ -22,7 +22,7 @@ struct NodeRoster: Sendable {
 
     subscript(node: UInt32) -> Member? { self.members.first { $0.id.node == node } }
 
-    init(own: ReplicaID, _ members: [ClusterMember], labels: NodeLabels) {
+    init(own: ReplicaID, _ members: [ClusterMember], labels: NodeLabels, silent: [UInt32] = []) {
         let role = members.workerRole
         self.own = own
         self.members = members.map { member in
@@ -30,7 +30,7 @@ struct NodeRoster: Sendable {
             return Member(
                 id: member.id,
                 host: member.host,
-                isPresent: member.isPresent || member.id == own,
+                isPresent: member.isPresent && !silent.contains(member.id.node) || member.id == own,
                 isEligible: isEligible
             )
         }

@@ -84,7 +84,10 @@ struct PeerDisk: ReadOnlyDisk {
 
 extension PeerDisk {
     init(node: ClusterNode, peer: ReplicaID, isWanted: @escaping @Sendable () -> Bool = { true }) {
-        self.init(peer: peer, isWanted: isWanted) { node.askAndWait($0, of: peer, .jobs, milliseconds: $1) }
+        self.init(peer: peer, isWanted: isWanted) { requests, milliseconds in
+            if let error = SilentPeers.error(for: peer, of: node) { return requests.map { _ in .failure(error) } }
+            return node.askAndWait(requests, of: peer, .jobs, milliseconds: milliseconds)
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 package import ClusterService
 internal import CoreTypes
 internal import JobsCore
+internal import Locks
 internal import Platform
 
 /// A blocking client that updates one job's entry in the ``JobCatalog``.
@@ -41,10 +42,10 @@ package struct CatalogClient {
         return nil
     }
 
-    /// Starts a run of the job under `manager`, or ends the job if its cancellation was requested.
+    /// Starts a run of the job on this node, or ends the job if its cancellation was requested.
     ///
     /// - Returns: The epoch of the run, or nil if no run was started.
-    func begin(_ job: JobCatalog.Job, by manager: ReplicaID, whileWanted isWanted: () -> Bool) -> UInt64? {
+    func begin(_ job: JobCatalog.Job, by workers: ClusterWorkers, whileWanted isWanted: () -> Bool) -> UInt64? {
         guard !job.isCancelRequested else {
             // The previous manager has failed. Once this command is in the log, any surviving workers of its run are
             // fenced off and cannot commit.
@@ -55,11 +56,21 @@ package struct CatalogClient {
         guard let known = self.read(), known.epoch == job.epoch,
             let epoch = self.command(.begin(job.id), whileWanted: isWanted)
         else { return nil }
+        let manager = workers.id
+        let isOwn = workers.firstEpoch.withLock { first in
+            first = min(first, epoch)
+            return known.manager == manager && first <= known.epoch
+        }
         // If this command is lost, the next leader restarts the job.
         _ = self.command(.manage(job.id, epoch: epoch, manager), whileWanted: isWanted)
         if job.runCount > 0, job.state != .submitted {
-            self.note(.move, because: Self.reason(ofTakingOver: known.manager, by: manager), on: manager, epoch)
+            let reason =
+                isOwn
+                ? "node \(manager.node), which manages it, lost contact with the cluster's leader"
+                : Self.reason(ofTakingOver: known.manager, by: manager)
+            self.note(.move, because: reason, on: manager, epoch)
         }
+        if job.runCount == 0 { workers.monitor.checkDisks() }
         return self.inheritBatchLedger(known, epoch: epoch, whileWanted: isWanted) ? epoch : nil
     }
 

@@ -188,6 +188,11 @@ package final class JobManager: NodeService {
             if self.state.withLock({ $0.scheduler.awaitsMemory }) { self.askForMemory() }
             let runs = self.state.withLock { $0.runs }
             self.places.note(runs)
+            let mayTakeOver = self.state.withLock { !$0.scheduler.otherManagers.isEmpty }
+            self.workers.monitor.probe(for: Array(runs.values), busy: self.workers.busyNodes, mayTakeOver: mayTakeOver)
+            {
+                self.changed($0.members)
+            }
             self.histories.note(runs, at: self.clock.now)
         }
         let ended = self.state.withLock { state in
@@ -336,6 +341,7 @@ package final class JobManager: NodeService {
     package func changed(_ group: GroupView) {
         guard let catalog = group.state as? JobCatalog else { return }
         let ownership = JobOwnership(of: self.workers.id, isLeader: group.isLeader, managers: group.voters)
+        self.workers.monitor.follow(catalog, isLeader: group.isLeader)
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
         self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
         self.wakeup.signal()
@@ -349,7 +355,7 @@ package final class JobManager: NodeService {
     }
 
     package func changed(_ members: [ClusterMember]) {
-        self.workers.present(members.workers, absent: members.workers(arePresent: false))
+        self.workers.present(members)
         for case let run as StreamProgramRun in self.state.withLock({ $0.runs }).values { run.nodesChanged() }
     }
 

@@ -22,7 +22,7 @@ final class MixedProgramRun: ManagedRun {
     }
 
     private let job: JobCatalog.Job
-    private let manager: ReplicaID
+    private let workers: ClusterWorkers
     private let catalog: CatalogClient
     private let delegated = DelegatedStreams()
     private let topLevel: ProgramRun
@@ -37,7 +37,7 @@ final class MixedProgramRun: ManagedRun {
         traces: NodeTraces
     ) {
         self.job = job
-        self.manager = workers.id
+        self.workers = workers
         self.catalog = CatalogClient(node: node, job: job.id)
         let delegated = self.delegated
         self.topLevel = ProgramRun(job, node: node, runner: runner, workers: workers, traces: traces, delegated)
@@ -47,6 +47,8 @@ final class MixedProgramRun: ManagedRun {
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
 
     var workerCount: Int? { self.streams.workerCount }
+
+    var doubtedAddresses: [String]? { self.streams.doubtedAddresses }
 
     var progress: JobProgressReport? {
         guard let streams = self.streams.progress else { return nil }
@@ -78,7 +80,7 @@ final class MixedProgramRun: ManagedRun {
         }
         defer { thread.close() }
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
-        guard let epoch = self.catalog.begin(self.job, by: self.manager, whileWanted: isWanted) else { return }
+        guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: isWanted) else { return }
         self.state.withLock { $0.epoch = epoch }
         thread.post { self.runStreams(epoch) }
         self.topLevel.run(epoch: epoch) { state, report, failure in

@@ -35,10 +35,14 @@ protocol ManagedRun: Sendable {
 
     /// The run's progress, or nil if there is nothing to add to the job's catalog entry.
     var progress: JobProgressReport? { get }
+
+    /// The addresses of the external systems of streams that are in trouble, or nil if none is.
+    var doubtedAddresses: [String]? { get }
 }
 
 extension ManagedRun {
     var sites: [[ReplicaID]] { [] }
+    var doubtedAddresses: [String]? { nil }
 }
 
 /// One run of a submitted program.
@@ -180,7 +184,7 @@ final class ProgramRun: ManagedRun {
 
     func run() {
         let isWanted = { self.state.withLock { $0.end != .abandoned } }
-        guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
+        guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: isWanted) else { return }
         self.run(epoch: epoch) { RunEnding($0, $1, failure: $2) }
     }
 
@@ -208,6 +212,9 @@ final class ProgramRun: ManagedRun {
     /// its services.
     private static let trialTimeout = Duration.seconds(5)
     private static let trialPollMilliseconds: Int64 = 20
+
+    /// The time after which a failure cannot be caused by an earlier run's lock on the output.
+    private static let quickFailure = Duration.seconds(5)
 
     /// Waits until this program has started and then confirms the handover, which ends the predecessor job.
     ///
@@ -245,7 +252,7 @@ final class ProgramRun: ManagedRun {
         } catch {
             return end(.failed, "\(error)")
         }
-        var retryPolicy = TakeoverRetryPolicy(isTakenOver: self.job.runCount > 0)
+        var (budget, fullDisks) = (RestartBudget.takeover, Set(self.workers.monitor.fitness.fullDisks))
         while true {
             // Reread the outputs from the log, because an earlier run may have recorded more of them up to the moment
             // this run started.
@@ -254,13 +261,23 @@ final class ProgramRun: ManagedRun {
             let outcome = self.run(program, attempt, report)
             guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
-            guard state == .failed, retryPolicy.failed(after: self.clock.now - startedAt), self.pause() else {
+            let mayBeLocked = self.job.runCount > 0 && self.clock.now - startedAt < Self.quickFailure
+            // The next attempt avoids a disk that has filled up during this one.
+            let moves = state == .failed && self.workers.monitor.checkDisks().contains { fullDisks.insert($0).inserted }
+            guard state == .failed, moves || mayBeLocked, let pause = budget.pause(after: moves ? .move : .failure),
+                self.pause(pause)
+            else {
                 defer { if let program { self.runner.cleanUp(after: program, job: self.job.id) } }
                 return end(JobCatalog.Job.State(state), failure)
             }
             // The first line of a failure summarises it.
             self.state.withLock { $0.problem = failure?.split(separator: "\n").first.map { String($0) } }
-            self.catalog.note(.failure, because: failure ?? "its program failed", on: self.workers.id, epoch)
+            self.catalog.note(
+                moves ? .move : .failure,
+                because: failure ?? "its program failed",
+                on: self.workers.id,
+                epoch
+            )
             report = self.makeReport()
         }
     }
@@ -273,8 +290,8 @@ final class ProgramRun: ManagedRun {
     }
 
     /// Waits before a retry, and returns false if the run has been cancelled or abandoned.
-    private func pause() -> Bool {
-        self.wakeup.wait(milliseconds: TakeoverRetryPolicy.pauseMilliseconds)
+    private func pause(_ milliseconds: Int64) -> Bool {
+        self.wakeup.wait(milliseconds: milliseconds)
         return self.state.withLock { $0.end == nil }
     }
 

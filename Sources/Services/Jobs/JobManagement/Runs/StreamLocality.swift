@@ -11,7 +11,7 @@ internal import Platform
 struct StreamLocality {
     private let files: ProgramFiles
     private let job: UInt64
-    private let labels: NodeLabels
+    let labels: NodeLabels
     private let link: JobsLink
     private let workers: ClusterWorkers
 

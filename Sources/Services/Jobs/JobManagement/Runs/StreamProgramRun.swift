@@ -101,6 +101,11 @@ final class StreamProgramRun: ManagedRun {
 
     var isView: Bool { self.program.isView }
 
+    var doubtedAddresses: [String]? {
+        let reports = self.state.withLock { $0.reports }
+        return reports.isTroubled ? reports.addresses : nil
+    }
+
     func nodesChanged() { self.wakeup.signal() }
 
     var progress: JobProgressReport? {
@@ -136,6 +141,7 @@ final class StreamProgramRun: ManagedRun {
         /// The nodes on which the program may run.
         var places: [ReplicaID] = []
         var locality: StreamLocality
+        var avoided: [ReplicaID: NodeFault] = [:]
         var worker: (any LaunchedWorker)?
         var listener: ProgramListener?
         var aliveAt: Int64 = 0
@@ -157,7 +163,7 @@ final class StreamProgramRun: ManagedRun {
 
     func run() {
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
-        guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
+        guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: isWanted) else { return }
         self.run(epoch: epoch) { self.catalog.end($0, epoch: epoch, whileWanted: isWanted) }
     }
 
@@ -186,13 +192,16 @@ final class StreamProgramRun: ManagedRun {
         )
         if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
         runState.supervisor.failsFast = job.handover == .starting
+        self.avoidNodes(&runState)
         while !runState.isOver, self.state.withLock({ !$0.isAbandoned }) {
             let now = Int64(self.clock.now / .milliseconds(1))
             self.step(.tick(now: now), &runState)
             self.updateNodes(at: self.workers.nodes, &runState)
+            self.avoidNodes(&runState)
             let (inputs, report) = self.state.withLock { (exchange(&$0.inputs, with: []), $0.unreadReport.take()) }
             if let report { self.judge(report, &runState) }
             for input in runState.trial?.admit(inputs) ?? inputs { self.step(input, &runState) }
+            self.members.settleLoss(at: now) { self.step($0, &runState) }
             self.sendRequests(&runState)
             let refused = self.state.withLock { state in
                 defer { state.refused = [] }
@@ -221,8 +230,9 @@ final class StreamProgramRun: ManagedRun {
 
     private func showSituation(_ runState: RunState) {
         let unplaced = self.workers.want(of: self.id).map { "; a worker is waiting for \($0)" } ?? ""
+        let faults = runState.avoided.values.sorted().map { "; \($0)" }.joined()
         self.state.withLock { state in
-            state.situation = (runState.locality.want ?? runState.supervisor.situation) + unplaced
+            state.situation = (runState.locality.want ?? runState.supervisor.situation) + unplaced + faults
             if let want = runState.locality.want { state.reports.note([ProgramNotice.waiting("the job \(want)").text]) }
         }
     }
@@ -243,6 +253,20 @@ final class StreamProgramRun: ManagedRun {
         {
             runState.isOver = true
         }
+    }
+
+    private func avoidNodes(_ runState: inout RunState) {
+        let fitness = self.workers.monitor.fitness
+        runState.avoided = fitness.avoided(
+            among: self.workers.nodes.with(runState.locality.labels).map(\.id),
+            home: runState.supervisor.place ?? runState.supervisor.lastNode,
+            addresses: self.state.withLock { $0.reports.addresses },
+            usesLinks: self.program.settings.workerCount ?? 1 > 1
+        )
+        runState.supervisor.lacksStartPositions =
+            !runState.avoided.isEmpty && self.state.withLock { $0.reports.lacksStartPositions }
+        let members = self.members.avoid(runState.avoided)
+        self.step(.avoid(runState.avoided, members: members, faults: fitness.active), &runState)
     }
 
     private func step(_ input: StreamSupervisor.Input, _ runState: inout RunState) {
@@ -275,7 +299,9 @@ final class StreamProgramRun: ManagedRun {
             for command in self.placements(&runState) { runState.listener?.send(command) }
             runState.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
         case .stop: runState.listener?.send(.stop)
-        case .endWorker: runState.worker?.end()
+        case .endWorker:
+            runState.worker?.end()
+            self.members.dismissAll()
         case .end(let state, let detail): self.end(RunEnding(state: state, detail: detail), &runState)
         case .giveUp(let reason): self.end(RunEnding(.failed, failure: reason), &runState)
         case .abandon: runState.isOver = true
@@ -367,9 +393,9 @@ final class StreamProgramRun: ManagedRun {
     }
 
     private func launch(_ number: Int, on node: ReplicaID, _ runState: inout RunState) {
+        runState.listener?.close()
         self.members.dismissAll()
         self.members.update { $0.home = node }
-        runState.listener?.close()
         self.state.withLock { state in
             state.reports.noteRestart()
             state.unreadReport = nil
@@ -379,7 +405,9 @@ final class StreamProgramRun: ManagedRun {
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
         let trace = runState.spans.launch(number, on: node)
-        var commands = self.placements(&runState) + self.batchCapacity + [.run(self.description)]
+        let description = self.members.describe(self.program, isDelegated: self.delegated != nil)
+        self.state.withLock { $0.workerCount = description.settings.workerCount }
+        var commands = self.placements(&runState) + self.members.batchCapacity(of: self.program) + [.run(description)]
         if self.workers.knowsTraces(node) {
             commands.insert(.trace(trace, place: "job-\(self.id) on node \(node)"), at: 0)
         }
@@ -410,34 +438,6 @@ final class StreamProgramRun: ManagedRun {
                 )
             )
         }
-    }
-
-    private var description: ProgramDescription {
-        var description = ProgramDescription()
-        description.sourceName = self.program.name
-        description.source = self.program.source
-        description.parameters = self.program.runParameters
-        description.settings = self.program.settings
-        let needs = self.members.needs
-        let workerCount = self.workers.count(wanted: self.program.settings.workerCount ?? 1, on: needs)
-        description.settings.workerCount = workerCount
-        self.state.withLock { $0.workerCount = workerCount }
-        self.members.update { $0.workerCount = workerCount }
-        let machineCount = self.workers.nodes.meeting(needs).machineCount
-        description.machineCount = min(workerCount, machineCount)
-        description.savepoint = self.program.savepoint
-        description.job = self.delegated == nil ? self.program.job : StreamRequest.jobName
-        description.optionValues = self.program.optionValues
-        return description
-    }
-
-    /// The command that gives the program's batch jobs the workers that they would have without its streams.
-    private var batchCapacity: [ProgramCommand] {
-        guard !self.workers.isClusterMixed, !self.isView else { return [] }
-        let (needs, wanted) = (NodeNeeds(labels: self.program.labels), self.program.settings.workerCount)
-        let nodes = self.workers.nodes.meeting(needs)
-        let count = self.workers.count(wanted: wanted ?? max(nodes.count, 1), on: needs)
-        return [.batchCapacity(workerCount: count, machineCount: max(min(count, nodes.machineCount), 1))]
     }
 
     /// Handles an event from the program's process.

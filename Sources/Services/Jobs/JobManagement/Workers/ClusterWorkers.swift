@@ -58,9 +58,14 @@ final class ClusterWorkers: Sendable {
 
         /// Whether the node has confirmed that the worker is running as requested.
         var isConfirmed = false
+        var hasStarted = false
+
+        /// The fault because of which the worker is being stopped.
+        var fault: NodeFault?
     }
 
     private static let endedLimit = 256
+    private static let unknownEnd = ProcessEnd.other("was cancelled before it started")
 
     private struct RunningWorker: Hashable {
         let manager: ReplicaID
@@ -81,6 +86,10 @@ final class ClusterWorkers: Sendable {
     let placements = StreamPlacements()
     let versions = ClusterVersions()
     let commits: CheckpointCommits
+    let monitor: NodeMonitor
+
+    /// The epoch of the first run that this node has managed since it started.
+    let firstEpoch = Mutex(UInt64.max)
     let memory: WorkerMemory
     private let state: Mutex<State>
 
@@ -89,6 +98,7 @@ final class ClusterWorkers: Sendable {
 
     init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
         self.logs = logs
+        self.monitor = NodeMonitor(node: node, id: id)
         self.commits = CheckpointCommits(node: node)
         self.memory = WorkerMemory(directory: node.configuration.directory) { node.note($0) }
         self.stateDirectory = stateDirectory
@@ -172,7 +182,11 @@ final class ClusterWorkers: Sendable {
     var runningCount: Int { self.state.withLock { $0.running.count } }
 
     /// Updates the list of nodes that are up, and treats the workers on all other nodes as terminated.
-    func present(_ nodes: [WorkerNode], absent: [WorkerNode]) {
+    func present(_ members: [ClusterMember]) {
+        self.monitor.present(members.workers.map(\.id))
+        let silent = self.monitor.fitness.silent
+        let nodes = members.workers.filter { !silent.contains($0.id) }
+        let absent = members.workers(arePresent: false) + members.workers.filter { silent.contains($0.id) }
         let lost = self.state.withLock { state in
             (state.nodes, state.absentNodes) = (nodes, absent)
             let ids = nodes.map(\.id)
@@ -180,31 +194,31 @@ final class ClusterWorkers: Sendable {
             for number in lost.keys { state.ordered[number] = nil }
             return lost.sorted { $0.key < $1.key }.map(\.value)
         }
-        for worker in lost { worker.onEnd(.other("was lost with node \(worker.node ?? self.id)")) }
+        for worker in lost {
+            let node = worker.node ?? self.id
+            let cause = silent.contains(node) ? ", because \(NodeFault.silent(node, manager: self.id))" : ""
+            worker.onEnd(.other("was lost with node \(node)\(cause)"))
+        }
+    }
+
+    /// The nodes that have workers of this node's jobs.
+    var busyNodes: [ReplicaID] { self.state.withLock { $0.ordered.values.compactMap(\.node) } }
+
+    /// Stops those workers of a batch job that are on faulty nodes and can run elsewhere.
+    func evict(_ token: JobToken, from avoided: [ReplicaID: NodeFault]) {
+        let (nodes, own) = self.state.withLock { ($0.nodes, $0.ordered.filter { $1.order.token == token.text }) }
+        for (number, worker) in own.sorted(by: { $0.key < $1.key }) where !worker.order.isEnd {
+            guard let node = worker.node, let fault = avoided[node], fault != .drained(node),
+                nodes.meeting(worker.needs).contains(where: { avoided[$0.id] == nil })
+            else { continue }
+            self.state.withLock { $0.ordered[number]?.fault = fault }
+            self.end(number, on: node)
+        }
     }
 
     // MARK: Locally managed jobs
 
-    /// Starts a worker for subtasks of a job.
-    ///
-    /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
-    ///
-    /// `before` lists the nodes of the previous run's workers, by worker index.
-    func launch(
-        _ worker: WorkerID,
-        of job: UInt64,
-        on needs: NodeNeeds,
-        before: [ReplicaID],
-        manager: ManagerAddress,
-        _ onEnd: @escaping @Sendable (ProcessEnd) -> Void
-    ) -> any LaunchedWorker {
-        let target =
-            worker.node(among: self.nodes.meeting(needs).map(\.id), before: before)
-            ?? (needs.isEmpty ? self.id : nil)
-        return self.order(worker, of: job, on: target, needs, manager, onEnd)
-    }
-
-    /// Starts an additional worker for a program with streams, on the given node or else on any suitable one.
+    /// Starts a worker for subtasks, on the given node or else on any suitable one.
     func launchMember(
         _ worker: WorkerID,
         of job: UInt64,
@@ -322,7 +336,7 @@ final class ClusterWorkers: Sendable {
     /// Kills a worker.
     ///
     /// `target` is the node that was chosen when the worker was requested.
-    fileprivate func end(_ number: UInt64, on target: ReplicaID?) {
+    func end(_ number: UInt64, on target: ReplicaID?) {
         let (isOrdered, unplaced) = self.state.withLock { state -> (Bool, CommandedWorker?) in
             guard let worker = state.ordered[number] else { return (false, nil) }
             guard worker.node != nil else { return (true, state.ordered.removeValue(forKey: number)) }
@@ -348,9 +362,13 @@ final class ClusterWorkers: Sendable {
         let ended = self.state.withLock { state -> CommandedWorker? in
             guard end == nil else { return state.ordered.removeValue(forKey: number) }
             if state.ordered[number]?.order.isEnd == false { state.ordered[number]?.isConfirmed = true }
+            state.ordered[number]?.hasStarted = true
             return nil
         }
-        if let end { ended?.onEnd(end) }
+        guard let end, let ended else { return }
+        if let fault = ended.fault { return ended.onEnd(.other("was stopped, because \(fault)")) }
+        // Only a node that has restarted forgets a worker.
+        ended.onEnd(ended.hasStarted && end == Self.unknownEnd ? .stoppedWithNode : end)
     }
 
     // MARK: Remotely managed jobs
@@ -430,7 +448,7 @@ final class ClusterWorkers: Sendable {
             if !running.order.isEnd { running.worker.end() }
         } else {
             // Record the cancellation, because the start command may still arrive.
-            let end = knownEnd ?? .other("was cancelled before it started")
+            let end = knownEnd ?? Self.unknownEnd
             if knownEnd == nil { self.noteEnd(of: worker, end) }
             notify(end)
         }
@@ -475,20 +493,4 @@ final class ClusterWorkers: Sendable {
         for (worker, _) in workers { worker.end() }
         return workers.isEmpty
     }
-}
-
-/// A handle to a worker process on any node.
-private struct RemoteWorker: LaunchedWorker {
-    let workers: ClusterWorkers
-
-    /// The worker's node, or nil if the worker is waiting for one.
-    let target: ReplicaID?
-    let needs: NodeNeeds
-    let number: UInt64
-
-    var summary: String {
-        self.target.map { "a process on node \($0)" } ?? "a process that is waiting for \(self.needs.summary)"
-    }
-
-    func end() { self.workers.end(self.number, on: self.target) }
 }

@@ -59,7 +59,13 @@ final class JobWorkers: WorkerLauncher {
             state.token = manager.token
             needs.seeing = self.placement?.allowed[worker.place].union(state.readers)
         }
-        return self.workers.launch(worker, of: self.job, on: needs, before: self.before, manager: manager, onEnd)
+        let nodes = self.workers.nodes.meeting(needs).map(\.id).sparing(self.avoided)
+        let target = worker.node(among: nodes, before: self.before)
+        return self.workers.launchMember(worker, of: self.job, on: needs, at: target, manager: manager, onEnd: onEnd)
+    }
+
+    private var avoided: [ReplicaID: NodeFault] {
+        self.workers.monitor.fitness.avoided(among: self.workers.nodes.meeting(self.needs).map(\.id))
     }
 
     /// Queries the nodes again if a worker is still unplaced.
@@ -67,6 +73,9 @@ final class JobWorkers: WorkerLauncher {
     /// Nodes may have joined, or may be able to see more files than before.
     func retryPlacement() {
         let (now, state) = (self.clock.now, self.state.withLock { $0 })
+        if let token = state.token, case let avoided = self.avoided, !avoided.isEmpty {
+            self.workers.evict(token, from: avoided)
+        }
         guard let placement, let token = state.token, self.workers.hasWaiting(token),
             state.surveyedAt.map({ now - $0 >= Self.surveyInterval }) ?? true
         else { return }

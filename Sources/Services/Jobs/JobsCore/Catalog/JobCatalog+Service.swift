@@ -14,6 +14,9 @@ extension JobCatalog {
     package static let layersVersion = 8
     /// The version of the jobs service whose views identify their lookup tables by name.
     package static let namedLookupsVersion: Int = 9
+
+    /// The version of the jobs service that drains nodes.
+    package static let drainVersion: Int = 9
 }
 
 extension JobSubmission {

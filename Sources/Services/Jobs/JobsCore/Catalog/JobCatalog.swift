@@ -52,6 +52,9 @@ package struct JobCatalog: StateMachine {
     /// The jobs sorted by ID, which is the order of submission.
     package internal(set) var jobs: [Job] = []
 
+    /// The numbers of the nodes that an operator has drained.
+    package private(set) var drained: Set<UInt32> = []
+
     package init() {}
 
     package subscript(id: UInt64) -> Job? { self.place(id).map { self.jobs[$0] } }
@@ -128,9 +131,15 @@ package struct JobCatalog: StateMachine {
             guard let place = self.place(id, runningIn: epoch) else { return .refused }
             self.jobs[place].add(restart)
             return .done(id)
+        case .drain(let node, let isDrained): return self.drain(node, isDrained)
         case .cancel(let id): return self.cancel(id, at: index)
         case .view(let id, let change): return self.change(view: id, change, at: index)
         }
+    }
+
+    private mutating func drain(_ node: UInt32, _ isDrained: Bool) -> JobOutcome {
+        if isDrained { self.drained.insert(node) } else { self.drained.remove(node) }
+        return .done(UInt64(node))
     }
 
     private mutating func cancel(_ id: UInt64, at index: UInt64) -> JobOutcome {
@@ -236,16 +245,26 @@ package struct JobCatalog: StateMachine {
 
     /// Returns one part of a snapshot.
     ///
-    /// Each part holds one job.
+    /// Each part holds one job. If nodes are drained, a last part lists them after the job ID 0.
     package func part(_ number: Int) -> [UInt8]? {
-        guard self.jobs.indices.contains(number) else { return nil }
         var writer = ByteWriter()
+        if number == self.jobs.count, !self.drained.isEmpty {
+            writer.append(0 as UInt64)
+            for node in self.drained.sorted() { writer.append(node) }
+            return writer.bytes
+        }
+        guard self.jobs.indices.contains(number) else { return nil }
         self.jobs[number].append(to: &writer)
         return writer.bytes
     }
 
     package mutating func restore(_ part: ArraySlice<UInt8>) -> Bool {
         var reader = ByteReader(part)
+        if reader.read(UInt64.self) == 0 {
+            while let node = reader.read(UInt32.self) { self.drained.insert(node) }
+            return reader.count == 0 && !self.drained.isEmpty
+        }
+        reader = ByteReader(part)
         guard let job = Job(&reader), reader.count == 0, self.jobs.last.map({ $0.id < job.id }) ?? true else {
             return false
         }

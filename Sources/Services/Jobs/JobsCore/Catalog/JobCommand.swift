@@ -175,6 +175,8 @@ package enum JobCommand: Hashable, Sendable {
     /// Reports that the streams of a replacement are running, which ends its predecessor.
     case confirm(UInt64, epoch: UInt64)
     case view(UInt64, ViewJobChange)
+    /// Keeps workers off a node, or allows them again; it requires ``JobCatalog/drainVersion``.
+    case drain(node: UInt32, Bool)
 
     /// The maximum number of workers in one command.
     ///
@@ -197,10 +199,11 @@ package enum JobCommand: Hashable, Sendable {
         static let replace: UInt8 = 10
         static let confirm: UInt8 = 11
         static let view: UInt8 = 12
+        static let drain: UInt8 = 13
     }
 
     /// The highest command tag that this version supports.
-    static let newestKind = Tag.view
+    static let newestKind = Tag.drain
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -211,6 +214,7 @@ package enum JobCommand: Hashable, Sendable {
         case .replace(let program, let newest):
             Self.append(Tag.replace, newest, to: &writer)
             program.append(to: &writer)
+        case .drain(let node, let isDrained): Self.append(Tag.drain, UInt64(node), isDrained ? 1 : 0, to: &writer)
         case .begin(let id): Self.append(Tag.begin, id, to: &writer)
         case .cancel(let id): Self.append(Tag.cancel, id, to: &writer)
         case .confirm(let id, let epoch): Self.append(Tag.confirm, id, epoch, to: &writer)
@@ -283,6 +287,9 @@ package enum JobCommand: Hashable, Sendable {
         if tag == Tag.submit { return JobSubmission(&reader).map { .submit($0) } }
         guard let id = reader.read(UInt64.self) else { return nil }
         switch tag {
+        case Tag.drain:
+            guard let node = UInt32(exactly: id), let flag = reader.read(UInt64.self), flag <= 1 else { return nil }
+            return .drain(node: node, flag == 1)
         case Tag.begin: return .begin(id)
         case Tag.cancel: return .cancel(id)
         case Tag.replace: return JobSubmission(&reader).map { .replace($0, newest: id) }

@@ -6,11 +6,14 @@ package enum ProgramNotice: Hashable, Sendable {
     case waiting(String)
     /// The checkpoint that the stream publishes next has this sum of read positions.
     case position(Int64, stream: String)
+    /// The program uses the external systems at these addresses.
+    case addresses([String])
 
     package var text: String {
         switch self {
         case .outage(let cause): "weir-outage \(cause.prefix { !$0.isNewline })"
         case .waiting(let cause): "weir-waiting \(cause.prefix { !$0.isNewline })"
+        case .addresses(let addresses): "weir-addresses \(addresses.joined(separator: " "))"
         case .position(let sum, let stream): "weir-position \(sum) \(stream)"
         }
     }
@@ -21,6 +24,7 @@ package enum ProgramNotice: Hashable, Sendable {
         switch kind {
         case "weir-outage": self = .outage(String(rest))
         case "weir-waiting": self = .waiting(String(rest))
+        case "weir-addresses": self = .addresses(rest.split(separator: " ").map(String.init))
         case "weir-position":
             let fields = rest.split(separator: " ", maxSplits: 1)
             guard fields.count == 2, let sum = Int64(fields[0]) else { return nil }

@@ -11,6 +11,12 @@ package struct StreamReports: Sendable {
     /// The cause of an outage, and whether the current worker would repeat it if it still applied.
     private var cause: (text: String, isCurrent: Bool)?
 
+    /// The addresses of the external systems that the program uses.
+    package private(set) var addresses: [String] = []
+
+    /// The duration after which a delivery is a reason to test the routes.
+    private static let slowDelivery: Int64 = 3_000
+
     package init() {}
 
     /// Applies a worker's report, and returns its notices.
@@ -22,10 +28,28 @@ package struct StreamReports: Sendable {
         if !report.isEmpty || self.cause?.isCurrent == true { self.cause = nil }
         for case .waiting(let cause) in notices { self.cause = (cause, true) }
         for case .outage(let cause) in notices { (self.cause, self.hasReported) = ((cause, false), false) }
+        for case .addresses(let addresses) in notices { self.addresses = addresses }
         return notices
     }
 
     package var hasOutage: Bool { self.cause != nil }
+
+    /// Whether a stream has read records, but has no checkpoint.
+    package var lacksStartPositions: Bool {
+        self.hasReported && self.commit == nil
+            && self.texts.compactMap { StreamStatus(parsing: $0) }.contains {
+                $0.checkpoint == nil && $0.restoredCheckpoint == nil && $0.inputRecords ?? 0 > 0
+            }
+    }
+
+    /// Whether a stream may be waiting for an external system or a disk.
+    package var isTroubled: Bool {
+        self.hasOutage
+            || self.texts.compactMap { StreamStatus(parsing: $0) }.contains { status in
+                [status.warning, status.retryProblem, status.checkpointProblem].contains { $0 != nil }
+                    || status.delivering ?? 0 > Self.slowDelivery || status.state == JobState.created.rawValue
+            }
+    }
 
     /// Records a checkpoint of a view, whose worker reports again only after some seconds.
     package mutating func noteViewCheckpoint(_ number: Int64, at time: Int64) { self.commit = (number, time) }

@@ -9,30 +9,6 @@ internal import SimulationSwitch
 /// has all of its state. If the worker is lost again, or if its node is lost, the program moves to another node that
 /// has a replica. Workers are numbered by incarnation, and reports about earlier incarnations are ignored.
 package struct StreamSupervisor: Sendable {
-    /// A command that specifies the checkpoints that a node must have on its disk.
-    package struct CopyCommand: Hashable, Sendable {
-        /// The number that identifies the command in the reply.
-        package let number: UInt64
-        package let node: ReplicaID
-
-        /// The checkpoints that the node must have; missing ones are fetched from the nodes that hold them.
-        package let checkpoints: [StreamCheckpoint]
-
-        /// Additional checkpoints that the node may retain.
-        ///
-        /// All other checkpoints of the same streams are removed.
-        package var spared: [StreamCheckpoint] = []
-
-        /// Whether the node is about to run the program, in which case all of its other state for the job is removed.
-        package var isForWorker = false
-
-        package init(number: UInt64, node: ReplicaID, checkpoints: [StreamCheckpoint]) {
-            self.number = number
-            self.node = node
-            self.checkpoints = checkpoints
-        }
-    }
-
     package enum Input: Hashable, Sendable {
         /// The monotonic time in milliseconds, passed as the first input and then several times a second.
         case tick(now: Int64)
@@ -53,6 +29,10 @@ package struct StreamSupervisor: Sendable {
         case logged(StreamCheckpoint, isCommitted: Bool)
         /// The worker's process has exited.
         case workerEnded(incarnation: Int, how: String, isNodeLost: Bool)
+        /// A stream has lost an additional worker, and may have new ones unless the effects end the program's worker.
+        case memberLost(String, isNodeLost: Bool)
+        /// The nodes to avoid, the nodes of the additional workers that could run elsewhere, and all current faults.
+        case avoid([ReplicaID: NodeFault], members: [ReplicaID], faults: [NodeFault])
         /// The program has ended.
         case programEnded(incarnation: Int, JobCatalog.Job.State, detail: String)
         case noticed(ProgramNotice, incarnation: Int)
@@ -102,6 +82,9 @@ package struct StreamSupervisor: Sendable {
 
     /// Whether the first failure ends the job even if checkpoints exist, so that the job it replaces can resume.
     package var failsFast = false
+
+    /// Whether a stream has read records without having a checkpoint, so that it might skip them after a move.
+    package var lacksStartPositions = false
     private var placedAt: Int64 = 0
     private var phase = Phase.pausing(until: 0)
     private var now: Int64 = 0
@@ -111,14 +94,19 @@ package struct StreamSupervisor: Sendable {
     /// The number of in-flight checkpoint proposals, whose outcomes must be known before a worker starts.
     private var loggingCount = 0
     private var incarnation = 0
-    private var failureCount = 0
+    private var budget: RestartBudget
+    private var hasLostMember = false
+    private var avoided: [ReplicaID: NodeFault] = [:]
+
+    /// The time at which the program leaves a drained node, which a checkpoint brings forward.
+    private var drainsAt: Int64?
 
     /// Whether the current worker has reported that an external system is unavailable.
     private var hasOutage = false
 
     /// The sums of each stream's read positions, which the workers of earlier releases do not report.
     private var positions: [String: (committed: Int64?, published: Int64)] = [:]
-    private var lastNode: ReplicaID?
+    package private(set) var lastNode: ReplicaID?
 
     /// Whether the previous node may be reused, because it is still up and has lost only one worker recently.
     private var isLastNodeFit = false
@@ -142,6 +130,7 @@ package struct StreamSupervisor: Sendable {
     ) {
         self.seed = job
         self.isNew = isNew
+        self.budget = configuration.restarts
         self.configuration = configuration
         self.replicator = CheckpointReplicator(checkpoints, configuration)
     }
@@ -199,9 +188,13 @@ package struct StreamSupervisor: Sendable {
             if self.hasOutage, !self.isFirstStart, self.stoppingSince == nil {
                 return self.ended(incarnation, .failed, "")
             }
-            self.isLastNodeFit = !isNodeLost && self.failureCount == 0 && !hasReturned
+            self.isLastNodeFit = !isNodeLost && self.budget.failureCount == 0 && !hasReturned
             if self.isLastNodeFit { self.returnedAt = self.now }
             return self.lose("its worker \(how)", isNodeLost: isNodeLost)
+        case .memberLost(let reason, let isNodeLost): return self.loseMember(reason, isNodeLost: isNodeLost)
+        case .avoid(let avoided, let members, let faults):
+            self.avoided = avoided
+            return self.leaveAvoidedNodes(members) + self.follow(self.replicator.avoid(faults))
         case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
         case .noticed(let notice, let incarnation):
             if incarnation == self.incarnation { self.apply(notice) }
@@ -214,20 +207,22 @@ package struct StreamSupervisor: Sendable {
         switch notice {
         case .outage: self.hasOutage = !RestoredFault.outageCountsAsFailure.isActive
         case .position(let sum, let stream): self.positions[stream, default: (nil, sum)].published = sum
-        case .waiting: break
+        case .waiting, .addresses: break
         }
     }
 
-    private var isFirstStart: Bool { self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1 }
+    private var isFirstStart: Bool {
+        self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1 && !self.hasLostMember
+    }
 
     /// Handles the end of the program, which may be reported after the exit of its worker.
     private mutating func ended(_ incarnation: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
         guard incarnation == self.incarnation else { return [] }
         if state == .failed, !self.isFirstStart, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
-            if self.hasOutage {
+            if self.hasOutage, let pause = self.budget.pause(after: .outage) {
                 self.replicator.abandon()
-                self.phase = .pausing(until: self.now + self.configuration.outagePause)
+                self.phase = .pausing(until: self.now + pause)
                 return [.note("is waiting for an external system, and then restarts from its checkpoints")]
             }
             // The cause may be specific to the node or temporary, such as a disk error or a lock that an earlier run
@@ -253,7 +248,25 @@ package struct StreamSupervisor: Sendable {
     }
 
     /// The nodes on which the program may run.
-    private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) } }
+    private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) }.sparing(self.avoided) }
+
+    /// Restarts the program if one of its workers is on an avoided node and can run elsewhere.
+    private mutating func leaveAvoidedNodes(_ members: [ReplicaID]) -> [Effect] {
+        // A checkpoint that is being committed may tie the program to the node that has its output.
+        guard case .running(let home) = self.phase, self.stoppingSince == nil, self.loggingCount == 0 else { return [] }
+        let leaving = members + (self.places.contains(home) ? [] : [home])
+        guard let fault = leaving.compactMap({ self.avoided[$0] }).min(), !self.lacksStartPositions else {
+            self.drainsAt = nil
+            return []
+        }
+        if case .drained = fault {
+            let due = self.drainsAt ?? self.now + self.configuration.drainTimeout
+            self.drainsAt = due
+            guard self.now >= due, !self.committed.isEmpty else { return [] }
+        }
+        self.isLastNodeFit = true
+        return [.endWorker(incarnation: self.incarnation)] + self.lose("\(fault)", isNodeLost: true)
+    }
 
     /// Moves the program off a node that lacks the required labels or input.
     ///
@@ -357,8 +370,10 @@ package struct StreamSupervisor: Sendable {
         if position == nil || position?.committed != position?.published
             || self.now - self.placedAt >= self.configuration.steadyInterval
         {
-            (self.failureCount, self.failureDetail) = (0, nil)
+            self.budget.noteProgress()
+            self.failureDetail = nil
         }
+        if self.drainsAt != nil { self.drainsAt = self.now }
         // If the worker has been lost, there is no need to reply.
         guard isAwaited else { return removals + self.placeIfDue() }
         return [.reply(checkpoint, isStored: true)] + removals + self.moveIfWorthwhile()
@@ -373,8 +388,23 @@ package struct StreamSupervisor: Sendable {
         self.lastNode = node
         self.isLastNodeFit = false
         self.lastMessageAt = self.now
-        (self.hasConnected, self.hasOutage) = (false, false)
+        (self.hasConnected, self.hasOutage, self.drainsAt) = (false, false, nil)
         return [.launch(incarnation: self.incarnation, node: node)]
+    }
+
+    /// Lets a stream restart within its program's process, unless the restart is delayed or refused.
+    private mutating func loseMember(_ reason: String, isNodeLost: Bool) -> [Effect] {
+        guard case .running(let node) = self.phase else { return [] }
+        var budget = self.budget
+        // A stream that is being stopped must run to take its final checkpoint.
+        guard self.stoppingSince != nil || budget.pause(after: isNodeLost ? .move : .failure) == 0 else {
+            self.isLastNodeFit = true
+            return [.endWorker(incarnation: self.incarnation)] + self.lose(reason, isNodeLost: isNodeLost)
+        }
+        self.budget = budget
+        let isFailure = !isNodeLost && self.stoppingSince == nil
+        if isFailure { self.hasLostMember = true }
+        return [.restart(Restart(reason: reason, detail: nil, node: node, isFailure: isFailure))]
     }
 
     private mutating func lose(_ reason: String, _ detail: String? = nil, isNodeLost: Bool) -> [Effect] {
@@ -390,22 +420,15 @@ package struct StreamSupervisor: Sendable {
         let restart = Effect.restart(
             Restart(reason: reason, detail: detail, node: self.lastNode, isFailure: isFailure)
         )
-        guard isFailure else {
-            self.phase = .pausing(until: self.now)
-            return [restart] + self.placeIfDue()
-        }
-        self.failureCount += 1
-        guard self.failureCount < self.configuration.failureLimit else {
+        guard let pause = self.budget.pause(after: isFailure ? .failure : .move) else {
+            let count = self.budget.failureCount
             self.phase = .ended
             if let detail = self.failureDetail { return [.end(.failed, detail: detail)] }
             let text =
-                "it was started \(self.failureCount == 1 ? "once" : "\(self.failureCount) times") without "
+                "it was started \(count == 1 ? "once" : "\(count) times") without "
                 + "completing a new checkpoint; the last attempt ended because \(reason)"
             return [.giveUp(text)]
         }
-        let doubled = self.configuration.pauseMinimum << Int64(max(0, min(self.failureCount - 2, 16)))
-        let pause =
-            self.failureCount == 1 ? self.configuration.firstPause : min(doubled, self.configuration.pauseMaximum)
         self.phase = .pausing(until: self.now + pause)
         return [restart] + self.placeIfDue()
     }

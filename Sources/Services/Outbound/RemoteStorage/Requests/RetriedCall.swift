@@ -125,6 +125,7 @@ final class RetriedCall<Value: Sendable>: @unchecked Sendable {
         case .success(let response):
             do {
                 let value = try operation.interpret(request, response)
+                ExternalAddresses.note("\(request.url.origin.host):\(request.url.origin.port)")
                 self.end()
                 self.result?.finish(.success(value))
             } catch {
