@@ -73,6 +73,13 @@ class Network:
         self.cuts.add((source, target))
         self._tell(source, target, NOBODY)
 
+    def drop(self, source, target, port=None):
+        """Makes a machine's firewall discard the packets of another one, or of one of its ports; needs nftables."""
+        rule = f"ip saddr {self.address(source)} {f'tcp sport {port}' if port else ''} drop"
+        rules = "add table inet weir\nadd chain inet weir arrivals { type filter hook input priority 0; }\n"
+        rules += f"add rule inet weir arrivals {rule}\n"
+        subprocess.run(["ip", "netns", "exec", self.space(target), "nft", "-f", "-"], input=rules, text=True, check=True)
+
     def heal(self):
         for source, target in self.cuts:
             self._tell(source, target, self.hardware[target])

@@ -40,7 +40,7 @@ final class Life {
     /// The commands that wait for the operator.
     private var commands: [Event] = []
 
-    private lazy var pipeline: any Pipeline =
+    private(set) lazy var pipeline: any Pipeline =
         switch self.world.plan.shape {
         case .local: LocalStream(self)
         case .job, .chain: ClusterStreams(self)
@@ -143,6 +143,7 @@ final class Life {
                 self.expectStatus([.source, .sink, .starting, .retrying], cause: "did not respond")
                 if event.kind == .restartInOutage { self.world.pause(random.pick([1_000, 1_000, 40_000])) }
             }
+        case _ where NodeExperiments.kinds.contains(event.kind): NodeExperiments(self).perform(event.kind, &random)
         case .badRecord:
             self.hasEnded = true
             self.feed.writeMalformedRecord()

@@ -15,6 +15,7 @@ enum EventKind: String, CaseIterable {
 
     // Experiments, which run alone on a healthy pipeline, and therefore have stricter expectations.
     case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
+    case lastingBrokenLink, lastingFullDisk, lastingLostRoute, drainNode, loseMember
 
     // Experiments after which a pipeline does not continue.
     case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
@@ -86,7 +87,9 @@ struct LifePlan: CustomStringConvertible {
             time += random.next(in: 0..<random.pick([100, 2_000, 6_000]))
             self.events.append(Event(number: number, kind: random.pick(kinds), time: time, seed: random.next()))
         }
-        for kinds in [self.experiments, self.lastExperiments] where random.chance(percent: 40) {
+        let lasting = self.shape == .local ? [] : NodeExperiments.kinds
+        for kinds in [lasting, self.experiments, self.lastExperiments]
+        where !kinds.isEmpty && random.chance(percent: 40) {
             self.events.append(
                 Event(number: self.events.count, kind: random.pick(kinds), time: nil, seed: random.next())
             )

@@ -137,11 +137,15 @@ final class Routes: ModelRoute, @unchecked Sendable {
     init(_ kernel: Kernel) {
         self.kernel = kernel
         self.home = kernel.process
+        kernel.network.reachesOutside = { machine, host in
+            ModelSystem(rawValue: host).map { self.reaches($0, from: machine.number) } ?? false
+        }
     }
 
-    func reaches(_ system: ModelSystem) -> Bool {
-        let own = self.kernel.process.machine.number
-        return !self.outages.contains { $0.system == system && $0.machine ?? own == own }
+    func reaches(_ system: ModelSystem) -> Bool { self.reaches(system, from: self.kernel.process.machine.number) }
+
+    private func reaches(_ system: ModelSystem, from own: Int) -> Bool {
+        !self.outages.contains { $0.system == system && $0.machine ?? own == own }
     }
 
     func send(to system: ModelSystem, _ request: @escaping @Sendable () -> Void) -> Bool {

@@ -20,6 +20,9 @@ package final class Network: @unchecked Sendable {
     var childListeners: [String: ChildListener] = [:]
     var onSend: (SimulatedProcess) -> Void = { _ in }
     private var listeners: [[Int]: Listener] = [:]
+
+    /// Returns whether a machine reaches a host that is not a machine, and that only accepts connections.
+    package var reachesOutside: (Machine, _ host: String) -> Bool = { _, _ in false }
     private var lastPort = 20_000
 
     /// The broken links, each once for every fault that breaks it.
@@ -64,6 +67,7 @@ package final class Network: @unchecked Sendable {
         self.afterTravel {
             guard process.isRunning else { return }
             guard seconds > 0 else { return finish(nil, ETIMEDOUT) }
+            if self.reachesOutside(process.machine, host) { return finish(self.pair(process, process).client, 0) }
             let target = host.hasPrefix("127.") ? process.machine : self.machines.first { $0.host == host }
             guard let target, self.connects(process.machine, target) else {
                 return self.scheduler.after(microseconds: 1_000_000) {
