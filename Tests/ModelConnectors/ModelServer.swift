@@ -59,6 +59,7 @@ package final class ModelServer<State: ModelState>: Sendable {
     package func call<Value: Sendable>(
         _ request: @escaping @Sendable (inout State) throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
+        if case .simulation = self.home { ExternalAddresses.note("\(State.system.rawValue):1") }
         let response = AwaitedValue<Result<Value, ConnectorError>>()
         let perform: @Sendable () -> Void = {
             response.give(self.change { state in Result { () throws(ConnectorError) in try request(&state) } })

@@ -26,6 +26,12 @@ package struct NodeStatus: Codable, Hashable, Sendable {
 
         /// The labels as `NAME=VALUE` strings, or nil if there are none or the queried node runs an older version.
         package var labels: [String]?
+
+        /// True if an operator has drained the node, and otherwise nil.
+        package var drained: Bool?
+
+        /// The reasons why jobs avoid the node, or nil if there are none.
+        package var avoided: [String]?
     }
 
     package struct Group: Codable, Hashable, Sendable {

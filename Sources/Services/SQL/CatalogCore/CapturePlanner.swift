@@ -1,4 +1,5 @@
 internal import Columns
+internal import CoreTypes
 
 /// The pure decisions about one capture: which columns it stores, and when it takes a new snapshot.
 ///
@@ -19,9 +20,6 @@ package struct CapturePlanner {
     package typealias Script = (CaptureUse, _ freshness: Int64) -> String
 
     private static let freshnessMinimum: Int64 = 100
-
-    /// The first and the longest pause between snapshots that no statement waits for, in milliseconds.
-    fileprivate static let pauses: (first: Int64, limit: Int64) = (2_000, 300_000)
 
     /// The time after which a snapshot that succeeded no longer lengthens the pause.
     private static let calmMilliseconds: Int64 = 30_000
@@ -152,7 +150,7 @@ extension Generation {
 
     /// The earliest time of the capture's next snapshot, in milliseconds since 1970.
     package var nextSnapshotAt: Int64 {
-        let ((count, at), pauses) = (self.snapshots, CapturePlanner.pauses)
-        return count == 0 ? 0 : at + min(pauses.first << (count - 1), pauses.limit)
+        let (count, at) = self.snapshots
+        return count == 0 ? 0 : at + RestartBudget.snapshot.pause(afterFailures: Int(count))
     }
 }

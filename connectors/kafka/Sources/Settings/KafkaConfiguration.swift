@@ -1,5 +1,6 @@
 internal import CRdkafka
 internal import ConnectorKit
+internal import Platform
 
 /// The settings for connecting to Kafka brokers.
 ///
@@ -82,6 +83,10 @@ struct KafkaConfiguration: Sendable {
         all.merge(self.properties) { $1 }
         all.merge(required) { $1 }
         all["bootstrap.servers"] = self.brokers
+        for broker in self.brokers.split(whereSeparator: { ", ".contains($0) }) {
+            let address = broker.split(separator: "/").last ?? broker
+            ExternalAddresses.note(address.contains(":") ? String(address) : "\(address):9092")
+        }
         return all.sorted { $0.key < $1.key }.map { (name: $0.key, value: $0.value) }
     }
 

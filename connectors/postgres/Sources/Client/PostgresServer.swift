@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import PathCalls
+internal import Platform
 
 /// The address and the credentials of a database.
 struct PostgresServer: Hashable, Sendable {
@@ -120,6 +121,12 @@ struct PostgresServer: Hashable, Sendable {
             targets = self.hosts.map { ["host": $0.name, "port": "\($0.port ?? 5432)"] }
         } else {
             targets = [[:]]
+        }
+        for target in targets {
+            guard let host = target["hostaddr"] ?? common["hostaddr"] ?? target["host"] ?? common["host"] else {
+                continue
+            }
+            ExternalAddresses.note("\(host):\(target["port"] ?? common["port"] ?? "5432")")
         }
         if targets.count > 1, common["target_session_attrs"] == "prefer-standby" {
             // libpq receives one host at a time, so it cannot make its own two passes over them.

@@ -56,15 +56,12 @@ final class ViewDriver {
 
     /// The time that a copy waits, because a new checkpoint or a returning node usually makes it unnecessary.
     private static let copyDelay = Duration.seconds(3)
-    private static let retryDelay = Duration.seconds(30)
+    private static let retryDelay = Duration.milliseconds(RestartBudget.view.firstPause)
 
     /// The lag at which a replacement is asked to catch up again, which happens at most `catchUpLimit` times.
     private static let backlogMilliseconds: Int64 = 2_000
     private static let catchUpLimit = 3
     private static let handoverDelayLimit = Duration.seconds(1)
-
-    /// The number of identical failures after which a pending generation is not restarted again.
-    private static let failureLimit: UInt32 = 4
 
     /// The number of attempts to drop a job's replication slots, which span about a day.
     private static let releaseAttemptLimit = 3_000
@@ -208,7 +205,7 @@ final class ViewDriver {
             new.isReady
         else {
             let repeated = job.restarts.reasons.last {
-                $0.reason.hasPrefix("its program failed") && $0.count >= Self.failureLimit
+                $0.reason.hasPrefix("its program failed") && !RestartBudget.view.allows(failures: Int($0.count))
             }
             return repeated.map { .failed($0.reason) }
         }

@@ -39,6 +39,7 @@ struct CheckpointReplicator: Sendable {
     private var publications: [String: Publication] = [:]
     private var lastCommandNumber: UInt64 = 0
     private var pruner = SharePruner()
+    private var faults: [NodeFault] = []
 
     /// The nodes that are up, in ascending order, and the greatest number of nodes that the run has known.
     private(set) var nodes: [ReplicaID] = []
@@ -88,6 +89,16 @@ struct CheckpointReplicator: Sendable {
         return self.fail("the copy timed out") { publication, copy in
             now - publication.startedAt >= timeout
                 && copy.node != copy.share.map { publication.checkpoint.shares[$0].writer }
+        }
+    }
+
+    /// Stops copying over broken links, for whose timeouts every checkpoint would wait.
+    mutating func avoid(_ faults: [NodeFault]) -> Outcome {
+        guard exchange(&self.faults, with: faults) != faults else { return Outcome() }
+        return self.fail("the link is broken") { publication, copy in
+            let source =
+                copy.share.map { publication.checkpoint.shares[$0].writer } ?? publication.checkpoint.holders[0]
+            return faults.separate(source, copy.node)
         }
     }
 
@@ -150,7 +161,8 @@ struct CheckpointReplicator: Sendable {
 
     /// Returns the nodes to copy files to, preferring those that already have most of them.
     private func peers(of node: ReplicaID, preferring known: [ReplicaID]) -> [ReplicaID] {
-        let others = self.nodes.filter { $0 > node } + self.nodes.filter { $0 < node }
+        let linked = self.nodes.filter { !self.faults.separate(node, $0) }
+        let others = linked.filter { $0 > node } + linked.filter { $0 < node }
         let inOrder = others.filter(known.contains) + others.filter { !known.contains($0) }
         let isFit = { (node: ReplicaID) in !self.unfitNodes.contains(node) }
         return Array((inOrder.filter(isFit) + inOrder.filter { !isFit($0) }).prefix(self.configuration.copyCount))
@@ -215,7 +227,10 @@ struct CheckpointReplicator: Sendable {
     mutating func commit(_ checkpoint: StreamCheckpoint) -> (isAwaited: Bool, effects: [Effect]) {
         let publication = self.publications.removeValue(forKey: checkpoint.stream)
         let previous = self.committed.updateValue(checkpoint, forKey: checkpoint.stream)
-        self.shortages[checkpoint.stream] = self.shortage(of: checkpoint, problem: publication?.problem)
+        self.shortages[checkpoint.stream] = self.shortage(
+            of: checkpoint,
+            problem: publication?.problem ?? self.faults.last?.description
+        )
         guard let previous else { return (publication != nil, []) }
         let commands = self.pruner.prune(
             previous,
