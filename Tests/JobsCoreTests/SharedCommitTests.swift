@@ -41,9 +41,4 @@ import Testing
         #expect(commit.step(.begin) == (1...8).map { .order(writer: $0) })
         #expect(commit.step(.succeeded(writer: 4)) == [.order(writer: 9)])
     }
-
-    @Test func `a checkpoint older than the delivered output is refused`() {
-        #expect(DeliveryRecovery.refusal(checkpoint: 3, marker: 4, recorded: 3) == .duplicates(checkpoint: 4))
-        #expect(DeliveryRecovery.refusal(checkpoint: 3, marker: nil, recorded: 2) == .markerMissing(checkpoint: 2))
-    }
 }

@@ -110,16 +110,13 @@ struct WritersWorld {
             self.events.insert(.rescaled)
         }
         let (number, marker) = (self.checkpoint.number, self.fence(0).marker)
-        if let refusal = DeliveryRecovery.refusal(checkpoint: number, marker: marker, recorded: self.recorded) {
-            self.fail("a restart was refused: \(refusal)")
-        }
         let recovery = DeliveryRecovery(
             checkpoint: number,
             hasOutput: number > 0,
-            marker: marker,
-            recorded: self.recorded,
-            isPartial: false
+            .marked(marker),
+            recorded: self.recorded
         )
+        if case .refuse(let refusal) = recovery { self.fail("a restart was refused: \(refusal)") }
         if recovery == .redeliver { self.attempt() }
     }
 

@@ -19,12 +19,11 @@ package final class RetryBoard: Sendable {
     /// The board to which the connectors that are now being created report.
     package static var current: RetryBoard { self.bound.get() ?? self.process }
 
-    /// The interval at which a worker sends its ``note``.
+    /// The interval at which a worker sends its ``problem``.
     package static let noteMilliseconds: Int64 = 500
 
     /// The time for which a reason stays visible after its retry, so that intermittent failures are also shown.
     private static let lifetime = Duration.seconds(3)
-    private static let notePrefix = "retrying: "
 
     private let state = Mutex(State())
 
@@ -47,15 +46,5 @@ package final class RetryBoard: Sendable {
             state.reason = reason ?? state.reason
             state.shownUntil = ContinuousClock.Instant.current + Self.lifetime
         }
-    }
-
-    /// The message with which a worker reports its problem to its manager.
-    package var note: String? { self.problem.map { Self.notePrefix + $0 } }
-
-    /// Records the ``note`` of a worker, and returns false if the text is another kind of note.
-    package func accept(note: String) -> Bool {
-        guard note.hasPrefix(Self.notePrefix) else { return false }
-        self.report(String(note.dropFirst(Self.notePrefix.count)))
-        return true
     }
 }

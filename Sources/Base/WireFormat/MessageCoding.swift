@@ -142,12 +142,15 @@ package enum MessageError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A field has an invalid value.
     case invalid(String, offset: Int)
     case nestedTooDeeply
+    /// The message is intact, but has a part that only a later release can read.
+    case unsupported(String)
 
     package var description: String {
         switch self {
         case .truncated(let offset): "it is truncated after byte \(offset)"
         case .surplus(let byteCount): "it has \(byteCount) unexpected trailing bytes"
         case .invalid(let what, let offset): "\(what) is invalid at byte \(offset)"
+        case .unsupported(let part): "it requires \(part), which this release of Weir cannot read; upgrade this node"
         case .nestedTooDeeply: "its values are nested too deeply"
         }
     }

@@ -1,14 +1,18 @@
 package import Columns
 package import ConnectorKit
+package import CoreTypes
 
 extension ConnectorError {
     package init(_ error: QueryError) {
         let domain: Domain = error.cause == .query ? .user : .external
         self.init(domain, retry: error.cause == .transient ? .after(.seconds(1)) : .never, error.description)
+        self = self.with(error.fault)
     }
 }
 
 extension QueryError {
+    package var fault: JobFault { self.code == "unavailable-value" ? .needsSnapshot : .other }
+
     /// Converts a connector error, rewriting its hint in SQL terms.
     package init(_ error: ConnectorError) {
         let cause: Cause =

@@ -8,6 +8,21 @@ internal import JobPlan
 package import JobsCore
 package import ProgramRuntime
 
+/// The reason why a program cannot resume from all of a job's checkpoints.
+package enum ReplacementObjection: Sendable, CustomStringConvertible {
+    case missingStream(String, isSQL: Bool)
+    case incompatible(String)
+
+    package var description: String {
+        switch self {
+        case .missingStream(let name, let isSQL):
+            "the new program has no stream \(name), whose state and input positions would be lost"
+                + (isSQL ? "; the stream of a SQL file is named after the file" : "")
+        case .incompatible(let reason): reason
+        }
+    }
+}
+
 extension RuntimeConfiguration {
     /// A description of each operator's state layout, keyed by stream name and then by operator ID.
     private typealias StateShapes = [String: [String: String]]
@@ -22,7 +37,7 @@ extension RuntimeConfiguration {
         toReplacing job: JobCatalog.Job,
         with submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool
-    ) -> String? {
+    ) -> ReplacementObjection? {
         if job.program.isSQL || submission.isSQL {
             return self.objection(toReplacingQuery: job, with: submission, isWanted)
         }
@@ -31,10 +46,10 @@ extension RuntimeConfiguration {
             job.checkpoints.isEmpty || job.checkpoints.contains { $0.stream == name }
         }
         if let lost = streams.first(where: { !new.streamNames.contains($0) }) {
-            return "\(ProgramReview.missingStreamPrefix) \(lost), whose state and input positions would be lost"
+            return .missingStream(lost, isSQL: false)
         }
         let after: StateShapes
-        do { after = try self.shapes(of: new, submission, isWanted) } catch { return error.message }
+        do { after = try self.shapes(of: new, submission, isWanted) } catch { return .incompatible(error.message) }
         let before = (try? self.shapes(of: old, job.program, isWanted)) ?? [:]
         return Self.incompatibility(of: streams, before, after)
     }
@@ -44,7 +59,7 @@ extension RuntimeConfiguration {
         toReplacingQuery job: JobCatalog.Job,
         with submission: JobSubmission,
         _ isWanted: @escaping @Sendable () -> Bool
-    ) -> String? {
+    ) -> ReplacementObjection? {
         let shapes = { (program: JobSubmission) -> StateShapes in
             guard program.isSQL else {
                 return self.checked(program).flatMap { try? self.shapes(of: $0, program, isWanted) } ?? [:]
@@ -58,17 +73,20 @@ extension RuntimeConfiguration {
             !submission.isSQL || submission.programName != job.program.programName
                 || !self.findings(of: submission, isWanted: isWanted).mayHaveUncheckedStream
         {
-            return "\(ProgramReview.missingStreamPrefix) \(lost), whose state and input positions would be lost; the "
-                + "stream of a SQL file is named after the file"
+            return .missingStream(lost, isSQL: true)
         }
         return Self.incompatibility(of: before.keys.sorted(), before, after)
     }
 
-    private static func incompatibility(of streams: [String], _ before: StateShapes, _ after: StateShapes) -> String? {
+    private static func incompatibility(
+        of streams: [String],
+        _ before: StateShapes,
+        _ after: StateShapes
+    ) -> ReplacementObjection? {
         for name in streams {
             guard let was = before[name], let now = after[name] else { continue }
             if let changes = StateChanges.text(from: was, to: now) {
-                return "the state of \(name) is incompatible with the new program: \(changes)"
+                return .incompatible("the state of \(name) is incompatible with the new program: \(changes)")
             }
         }
         return nil

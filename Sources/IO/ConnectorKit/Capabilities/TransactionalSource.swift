@@ -72,9 +72,6 @@ extension TransactionalReader {
 }
 
 /// The advice for a failure that only a new snapshot can end.
-///
-/// Nodes store failures as text, so a view recognises such a failure by this wording, which must not change.
 package enum SnapshotAdvice {
-    package static let ending = "take a new snapshot"
-    package static let text = "start the job without its checkpoints and with empty sinks, to " + Self.ending
+    package static let text = "start the job without its checkpoints and with empty sinks, to take a new snapshot"
 }

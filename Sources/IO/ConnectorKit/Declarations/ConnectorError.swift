@@ -1,3 +1,5 @@
+package import CoreTypes
+
 /// A failure that a connector reports to the engine.
 ///
 /// The engine acts only on ``domain`` and ``retry``. ``message`` is for users and states what was attempted, what
@@ -29,6 +31,8 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
     public let message: String
     public let cause: (any Error)?
 
+    package private(set) var fault = JobFault.other
+
     /// The source location at which the error was thrown, as `Module/File.swift:line`.
     public let location: String
 
@@ -45,6 +49,12 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
         self.message = message
         self.cause = cause
         self.location = "\(file):\(line)"
+    }
+
+    package func with(_ fault: JobFault) -> ConnectorError {
+        var error = self
+        error.fault = fault
+        return error
     }
 
     public var description: String { self.message }

@@ -4,6 +4,7 @@ import CoreTypes
 import HTTPTypes
 internal import JobManagement
 import JobsCore
+import NodeRuntime
 
 /// A submission's relationship to existing jobs of the same program, such as which job it replaces.
 struct JobDeployment {
@@ -83,7 +84,7 @@ extension JobRoutes {
         guard let old, old.state.isTerminal, !old.checkpoints.isEmpty,
             let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
         else { return [] }
-        guard !objection.hasPrefix(ProgramReview.missingStreamPrefix) else { return [objection] }
+        if case .missingStream = objection { return [objection.description] }
         let advice = "fix the program, or submit it without --from to start from the beginning"
         throw Problem(.conflict, "cannot resume from \(JobName.text(of: old.id)): \(objection); \(advice)")
     }
@@ -188,7 +189,7 @@ extension JobRoutes {
         } else if workers.with(program.labels).isEmpty {
             objection = "no node has the labels \(program.labels)"
         } else {
-            objection = try await self.reviews.objection(toReplacing: old, with: program)
+            objection = try await self.reviews.objection(toReplacing: old, with: program)?.description
         }
         guard let objection else { return }
         throw Problem(

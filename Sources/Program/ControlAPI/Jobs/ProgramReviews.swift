@@ -59,7 +59,7 @@ final class ProgramReviews: Sendable {
     /// Checks, without running the program, whether it can resume from a job's checkpoints.
     ///
     /// Returns the incompatibility, or nil if none is found.
-    func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> String? {
+    func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> ReplacementObjection? {
         let runtime = self.runtime
         return try await self.onThread {
             let clock = SystemMonotonicClock()

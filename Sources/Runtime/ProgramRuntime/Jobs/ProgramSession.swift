@@ -123,7 +123,7 @@ package final class ProgramSession: Sendable {
         }
         let (state, failure) = self.run(description, security)
         let detail = self.report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
-        if let notice = self.report.notice { link.send(.progress([notice.text])) }
+        if let notice = self.report.notice { link.send(.progress([], notices: [notice])) }
         link.finish(with: .ended(state, detail: detail))
     }
 
@@ -300,8 +300,8 @@ package final class ProgramSession: Sendable {
         }
         // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.
         let hasFailure = self.report.hasFailure
-        let notices = [self.report.notice, notice].compactMap { $0?.text }
-        let event = ProgramEvent.progress(self.report.streams + self.report.failures + notices)
+        let notices = [self.report.notice, notice].compactMap(\.self)
+        let event = ProgramEvent.progress(self.report.streams + self.report.failures, notices: notices)
         self.link.withLock { $0 }?.send(event, canWait: notice != nil)
         // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }

@@ -181,24 +181,19 @@ extension ProgramContext {
             compiled.tables,
             warnings: compiled.warnings
         )
-        var distribution = distribution
-        distribution?.settings.incarnation = incarnation
-        var options = try self.streamOptions(stream, incarnation: incarnation)
-        (options.note, options.readsViews) = (note, endpoints.sources.parts.contains { $0.source is ViewSource })
-        if job.onlyAligns { (options.onlyAligns, options.drains) = (true, false) }
-        options.warn = self.warn(of: stream)
-        options.warnOfWrongResults = { [observer] in observer.warnOfWrongResults("stream \(stream.name): \($0)") }
-        options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
-        options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }
-        return StreamJob(
-            id: job.id,
-            stream: compiled,
-            endpoints: endpoints,
-            source: self.source,
-            options: options,
-            distribution: distribution,
-            trace: self.options.trace
-        )
+        let run = self.options
+        let launch = StreamLaunch(job.id, self.source, run.streaming, run.settings, self.observer, run.trace)
+        do {
+            return try launch.job(compiled, endpoints, distribution, incarnation: incarnation) { options in
+                options.note = note ?? options.note
+                options.readsViews = endpoints.sources.parts.contains { $0.source is ViewSource }
+                if job.onlyAligns { (options.onlyAligns, options.drains) = (true, false) }
+                options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
+                options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }
+            }
+        } catch {
+            throw EvaluationError(.host(message: error.message), at: stream.range)
+        }
     }
 
     private func parallelism(of stream: StreamDefinition) throws(EvaluationError) -> Int {
@@ -227,34 +222,21 @@ extension ProgramContext {
             let message = "a stream that reads a materialized view runs in one process; submit it with --workers 1"
             throw EvaluationError(.host(message: message), at: range)
         }
-        var settings = DistributedStream.Settings()
-        settings.processCount = processCount
-        settings.description = try self.description(
+        var description = try self.description(
             of: .stream(stream),
             memoryBytes: self.streamScale.memoryBytes(stream.settings.memoryBytes),
             limits: limits,
             at: range
         )
-        settings.description.parallelism = compiled.parallelism
-        if compiled.external != nil { settings.description.plan = self.workerPlan(queries) }
-        if let cluster = self.options.cluster {
-            settings.host = cluster.host
-            settings.security = cluster.security
-        }
+        description.parallelism = compiled.parallelism
+        if compiled.external != nil { description.plan = self.workerPlan(queries) }
         return StreamDistribution(
-            settings: settings,
-            launcher: self.options.cluster?.launcher
-                ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
+            description,
+            processCount: processCount,
+            on: self.options.cluster,
+            scratch: self.spillDirectory,
             note: self.warn(of: stream)
         )
-    }
-
-    private func streamOptions(_ stream: StreamDefinition, incarnation: Int) throws(EvaluationError) -> StreamOptions {
-        do {
-            return try self.options.streaming.options(of: stream.name, self.options.settings, incarnation: incarnation)
-        } catch {
-            throw EvaluationError(.host(message: error.message), at: stream.range)
-        }
     }
 
     private func endpoints(

@@ -1,8 +1,9 @@
 package import ConnectorKit
-package import JobsCore
+internal import CoreTypes
 package import Engine
 package import FluentSyntax
 internal import JobPlan
+package import JobsCore
 
 /// A formatter that turns the errors of a stage into human-readable messages.
 package struct FailureText {
@@ -27,7 +28,7 @@ package struct FailureText {
         case .evaluation(let error, let place):
             JobFailure(.userError, message: self.text(of: error, at: place))
         case .undecodable(let reason, let place):
-            JobFailure(.userError, message: self.text(ofUndecodable: place, reason))
+            JobFailure(.userError, message: self.text(ofUndecodable: place, reason), fault: .undecodable)
         case .unreadable(let resource, let reason):
             JobFailure(.userError, message: "\(resource): \(reason)")
         case .connector(let error):
@@ -122,7 +123,7 @@ extension JobFailure {
             case .external, .internal: .permanent
             case .reader: .readerGone
             }
-        self.init(cause, message: error.message)
+        self.init(cause, message: error.message, fault: error.fault)
         self.isOutage = error.isOutage
     }
 }

@@ -206,6 +206,7 @@ struct JobEnds: Sendable {
         )
         if self.work.graph != nil { summary.operators = BatchMeter().operators(all, of: self.work) }
         summary.isOutage = failure?.isOutage == true
+        summary.fault = failure?.fault
         return summary
     }
 

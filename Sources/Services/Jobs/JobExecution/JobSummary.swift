@@ -55,6 +55,7 @@ package struct JobSummary: Sendable {
 
     /// Whether the job failed because an external system is unavailable.
     package var isOutage = false
+    package var fault: JobFault?
 
     /// The stream-specific metrics, or nil for a batch job.
     package var stream: StreamMetrics?

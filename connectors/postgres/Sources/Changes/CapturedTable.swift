@@ -140,7 +140,7 @@ struct CapturedTable {
     }
 
     private func replaced(_ column: PostgresColumn) -> PostgresError {
-        PostgresError("\(self.title(column)) has been replaced by another column", help: SlotState.restartAdvice)
+        PostgresError(needingSnapshot: "\(self.title(column)) has been replaced by another column")
     }
 
     /// Returns the columns and the key of a SQL table.
@@ -206,28 +206,29 @@ struct CapturedTable {
     }
 
     private var changedKey: PostgresError {
-        PostgresError("the key or the replica identity of \(self.relation) has changed", help: SlotState.restartAdvice)
+        PostgresError(needingSnapshot: "the key or the replica identity of \(self.relation) has changed")
     }
 
     /// Throws if the table has changed since the snapshot in a way that makes the rows already read invalid.
     func check(against bookmark: TableBookmark, _ schema: RowSchema?) throws(PostgresError) {
         guard self.relation.oid == bookmark.oid else {
-            throw PostgresError("\(self.relation) has been replaced since the snapshot", help: SlotState.restartAdvice)
+            throw PostgresError(needingSnapshot: "\(self.relation) has been replaced since the snapshot")
         }
         guard schema != nil else { return }
         let (used, known) = (try self.layout(for: schema).columns, Array(bookmark.categories))
         for (column, number) in zip(self.relation.columns, self.numbers) where used.contains(column) {
             guard number <= known.count else {
-                throw PostgresError("\(self.title(column)) was added after the snapshot", help: SlotState.restartAdvice)
+                throw PostgresError(needingSnapshot: "\(self.title(column)) was added after the snapshot")
             }
             let (digest, digests) = (TableBookmark.digest(ofColumn: column.name.lowercased()), bookmark.columnDigests)
             guard digests[number] == digest || !digests.values.contains(digest) else { throw self.replaced(column) }
             let (old, new) = (known[number - 1], column.type.category)
             guard old == new || (old, new) == ("i", "n") else {
                 throw PostgresError(
-                    "\(self.title(column)) has changed to the type \(column.type.name), and the server does not send "
+                    needingSnapshot:
+                        "\(self.title(column)) has changed to the type \(column.type.name), and the server does not send "
                         + "the converted values",
-                    help: "change the type back and resume, or \(SlotState.restartAdvice)"
+                    help: "change the type back and resume, or "
                 )
             }
         }
@@ -271,8 +272,7 @@ struct CapturedTable {
                     return found
                 }
                 throw PostgresError(
-                    "\(self.title(column)) is missing from a change, or has another type",
-                    help: SlotState.restartAdvice
+                    needingSnapshot: "\(self.title(column)) is missing from a change, or has another type"
                 )
             }
             key = current.key

@@ -57,7 +57,7 @@ extension ChangeReceiver {
                     inPublication: self.capture.publication
                 )
             else { return }
-            throw PostgresError("\(table) has lost its replica identity", help: SlotState.restartAdvice)
+            throw PostgresError(needingSnapshot: "\(table) has lost its replica identity")
         }
     }
 

@@ -1,4 +1,5 @@
 internal import Columns
+internal import CoreTypes
 internal import Environment
 internal import Platform
 internal import Synchronization
@@ -77,8 +78,8 @@ final class ChangeReceiver {
             guard let table = try? self.connect().blockedTable(among: self.capture.tables, inPublication: name) else {
                 return error
             }
-            return PostgresError(
-                "\(error); the server refuses the application's updates of \(table) while the publication \(name) has it",
+            return error.adding(
+                "the server refuses the application's updates of \(table) while the publication \(name) has it",
                 help: "give the table a key again, unpublish it, or run ALTER TABLE \(table) REPLICA IDENTITY FULL"
             )
         }
@@ -90,10 +91,9 @@ final class ChangeReceiver {
         else {
             return error
         }
-        return PostgresError(
-            "\(error); Weir has disabled its publication, so that the application can still write to \(table)",
-            help: error.help.contains(SlotState.restartAdvice) ? "" : SlotState.restartAdvice
-        )
+        let action = "Weir has disabled its publication, so that the application can still write to \(table)"
+        return error.fault == .needsSnapshot
+            ? error.adding(action) : PostgresError(needingSnapshot: "\(error); \(action)")
     }
 
     private func receive() throws(PostgresError) {
@@ -101,8 +101,9 @@ final class ChangeReceiver {
         let system = try connection.row("IDENTIFY_SYSTEM", width: 4)
         guard system[0] == self.capture.slot.system else {
             throw PostgresError(
-                "the server is not the one that has the job's replication slot \(self.capture.slot.name)",
-                help: "correct the URL, or \(SlotState.restartAdvice)"
+                needingSnapshot:
+                    "the server is not the one that has the job's replication slot \(self.capture.slot.name)",
+                help: "correct the URL, or "
             )
         }
         try self.checkAddresses(connection)
@@ -123,8 +124,9 @@ final class ChangeReceiver {
             let other = try PostgresConnection(source.server, whileWaiting: self.waiting())
             guard try other.databaseIdentity() != connection.databaseIdentity() else { continue }
             throw PostgresError(
-                "the table \(source.table) is now in the database \(source.server), which does not have the job's replication slot",
-                help: "correct the URL, or \(SlotState.restartAdvice)"
+                needingSnapshot:
+                    "the table \(source.table) is now in the database \(source.server), which does not have the job's replication slot",
+                help: "correct the URL, or "
             )
         }
     }

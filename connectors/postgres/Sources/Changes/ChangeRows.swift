@@ -148,7 +148,7 @@ final class ChangeRows: MessageDecoder {
                 throw QueryError(
                     "unavailable-value",
                     "the server did not send the large, unchanged value of the column \(Quoted.name(layout.columns[index].name))",
-                    help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and \(SlotState.restartAdvice)"
+                    help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and \(SnapshotAdvice.text)"
                 )
             }
             // The stage that stores the table's rows replaces the marker.

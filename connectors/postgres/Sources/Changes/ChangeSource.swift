@@ -82,7 +82,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
         var splits = restored.compactMap(\.self)
         if let added = restored.firstIndex(of: nil) {
             guard splits.isEmpty, !known.joined().contains(where: { TableBookmark($0.name) != nil }) else {
-                throw PostgresError("the table was not part of the job's snapshot", help: SlotState.restartAdvice)
+                throw PostgresError(needingSnapshot: "the table was not part of the job's snapshot")
                     .connectorError("read \(sources[added].summary)")
             }
             splits = try Self.bookmarks(of: sources, owner: owner).map {

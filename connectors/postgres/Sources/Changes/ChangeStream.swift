@@ -230,12 +230,12 @@ struct ChangeStream {
         if row[1] != self.versions?.tables || row[2] != self.versions?.entries {
             self.tables = try self.capture.open(self.catalog)
             do { try self.catalog.checkPublication(self.capture.publication, for: self.tables) } catch {
-                throw error.code.isEmpty ? PostgresError(error.message, help: SlotState.restartAdvice) : error
+                throw error.code.isEmpty ? PostgresError(needingSnapshot: error.message) : error
             }
             guard row[2] == self.versions?.entries ?? row[2] else {
                 throw PostgresError(
-                    "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing",
-                    help: SlotState.restartAdvice
+                    needingSnapshot:
+                        "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing"
                 )
             }
             self.versions = (row[1], row[2])

@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 internal import Synchronization
 
 /// The manager's view of a job's slots: the log that they retain, and the statements whose effects they do not send.
@@ -137,7 +138,7 @@ final class SlotMonitor: Sendable {
             }
             if let message = interruption ?? replacement {
                 // The old fingerprint is kept, so that no later checkpoint can be resumed either.
-                let gap = PostgresError(message, help: SlotState.restartAdvice)
+                let gap = PostgresError(needingSnapshot: message)
                 database.tables[index].gap = gap
                 changes.append(gap.description)
                 continue
@@ -148,7 +149,7 @@ final class SlotMonitor: Sendable {
                 of: table.bookmark.table,
                 isForRecords: table.columns == nil
             ).map {
-                "\($0), for which PostgreSQL sends no changes of rows; if the results must reflect it, \(SlotState.restartAdvice)"
+                "\($0), for which PostgreSQL sends no changes of rows; if the results must reflect it, \(SnapshotAdvice.text)"
             }
         }
         if known.retainedBytes == nil, slot?[1] == "-1", !known.slot.isTemporary {

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import CoreTypes
 
 /// A failure of the server or the connection, or a refusal by the connector.
 struct PostgresError: Error, Hashable, CustomStringConvertible {
@@ -11,11 +12,25 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
 
     /// The place at which the server failed, such as a line of COPY.
     var context = ""
+    private(set) var fault = JobFault.other
 
     init(_ message: String, help: String = "", code: String = "") {
         self.message = message
         self.help = help
         self.code = code
+    }
+
+    /// Creates an error that only a new snapshot can end, whose help continues with that advice.
+    init(needingSnapshot message: String, help: String = "") {
+        self.init(message, help: help + SnapshotAdvice.text)
+        self.fault = .needsSnapshot
+    }
+
+    /// Returns an error with the same cause, whose message continues with a consequence.
+    func adding(_ consequence: String, help: String = "") -> PostgresError {
+        var error = PostgresError("\(self); \(consequence)", help: help)
+        error.fault = self.fault
+        return error
     }
 
     /// The codes of a record that has a field without a column, and of one whose key is not that of its table.
@@ -42,7 +57,9 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
     /// Returns the error for the engine, in which `action` follows the word "cannot".
     func connectorError(_ action: String) -> ConnectorError {
         let message = "cannot \(action): \(self)"
-        guard self.isTransient else { return ConnectorError(.user, retry: .never, message, cause: self) }
+        guard self.isTransient else {
+            return ConnectorError(.user, retry: .never, message, cause: self).with(self.fault)
+        }
         return ConnectorError(.external, retry: .after(.seconds(1)), message, cause: self)
     }
 

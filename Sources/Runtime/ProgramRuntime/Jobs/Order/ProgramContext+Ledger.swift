@@ -132,13 +132,14 @@ extension ProgramContext {
         // A job that follows a stream with new input has new input itself.
         var upstream = UpstreamInput()
         for job in earlier where !job.isBatch && job.hasEnded { upstream.add(job.wait().stream?.status) }
-        if let entry = batch.finished, let recorder, !entry.isOutdated(by: upstream) {
+        let repetition = BatchRepetition(of: batch.finished, after: upstream)
+        if case .skip(let entry) = repetition, let recorder {
             self.observer.log(.info, "job \(definition.name) finished in an earlier run; rename it to run it again")
             let output =
                 definition.outputDirectories.first ?? definition.footprint(stopsWhenIdle: false).outputs.first?.summary
             return SkippedJob(summary: recorder.skip(entry, id: id, name: definition.name, output: output ?? ""))
         }
-        let isNewWork = batch.isFromHandler || batch.finished != nil
+        let isNewWork = batch.isFromHandler || repetition == .runForNewInput
         let proposed = isNewWork ? nil : self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" }
         let attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
         let caller = ConnectorCaller(

@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import CoreTypes
 internal import FoundationEssentials
 package import JobsCore
 internal import Locks
@@ -191,6 +192,7 @@ package final class ProgramReport: RunObserver {
         let now = SystemWallClock().millisecondsSince1970
         for var candidate in candidates {
             candidate.endedAt = now
+            if failure != nil { candidate.fault = summaries.first { $0.state == .failed }?.fault ?? .other }
             candidate.health = failure.map { JobHealth([.init(.failed, .problem, $0)]).abridged(to: 1) } ?? health
             guard let data = try? encoder.encode(candidate), data.count <= limit else { continue }
             return String(decoding: data, as: UTF8.self)

@@ -1,3 +1,4 @@
+package import CoreTypes
 package import JobsCore
 
 /// The result of a submitted program, as stored by the cluster and returned as JSON by `/v1/jobs/ID`.
@@ -44,6 +45,14 @@ package struct ProgramResult: Codable, Hashable, Sendable {
     /// The end time in milliseconds since 1970, or nil in results from older versions.
     package var endedAt: Int64?
 
+    /// The cause of ``failure``, or nil in results from older versions.
+    package var fault: JobFault?
+
     /// The worst verdict on the jobs, or nil if the program failed or ran on an older version.
     package var health: JobHealth?
+}
+
+extension ProgramResult {
+    /// The cause of the failure, if the program has failed.
+    package var knownFault: JobFault? { self.fault ?? self.failure.map { JobFault(oldFailure: $0) } }
 }

@@ -15,12 +15,16 @@ package struct StreamDistribution: Sendable {
     package var note: @Sendable (String) -> Void
 
     package init(
-        settings: DistributedStream.Settings,
-        launcher: any WorkerLauncher,
+        _ description: JobDescription,
+        processCount: Int,
+        on cluster: ClusterRunOptions?,
+        scratch: String,
         note: @escaping @Sendable (String) -> Void
     ) {
-        self.settings = settings
-        self.launcher = launcher
+        self.settings = DistributedStream.Settings()
+        (self.settings.processCount, self.settings.description) = (processCount, description)
+        if let cluster { (self.settings.host, self.settings.security) = (cluster.host, cluster.security) }
+        self.launcher = cluster?.launcher ?? ChildWorkerLauncher(scratchDirectory: scratch)
         self.note = note
     }
 }
@@ -29,8 +33,13 @@ extension StreamJob {
     /// Creates the local or distributed execution that runs the stream's subtasks.
     func makeExecution(endpoints: StreamEndpoints, begin: StreamStart, output: SharedOutput) -> any StreamExecution {
         var begin = begin
-        if let manifest = begin.state?.manifest { begin.stageWatermarks = self.ports(of: manifest) }
-        self.stream.warnings?.layouts.restore(begin.state?.sinkLayouts ?? [:])
+        let layouts = begin.state?.sinkLayouts ?? [:]
+        if var manifest = begin.state?.manifest {
+            manifest.stageWatermarks = self.ports(of: manifest)
+            manifest.sinkLayouts = layouts
+            begin.stageWatermarks = manifest.storedStages
+        }
+        self.stream.warnings?.layouts.restore(layouts)
         guard let distribution = self.distribution else {
             return StreamWorker(
                 stream: self.stream,

@@ -1,12 +1,12 @@
 internal import ConnectorKit
 package import CoreTypes
 package import Engine
-package import FluentSyntax
+internal import FluentSyntax
 internal import JobsCore
 internal import Locks
 internal import Platform
 internal import Storage
-package import Telemetry
+internal import Telemetry
 package import WorkerService
 
 /// A streaming job that runs in this process, controlled by ``CheckpointCoordinator``.
@@ -106,7 +106,7 @@ package final class StreamJob: Sendable {
     ///
     /// `source` is the program that contains the stream's functions, used in error messages. `trace` is the parent of
     /// its spans.
-    package init(
+    init(
         id: JobID,
         stream: CompiledStream,
         endpoints: StreamEndpoints,
@@ -225,6 +225,7 @@ package final class StreamJob: Sendable {
             stream: metrics
         )
         summary.isOutage = failure?.isOutage == true
+        summary.fault = failure?.fault
         return summary
     }
 }

@@ -232,8 +232,6 @@ struct StreamRecovery {
         return ConnectorError(.user, retry: .never, message)
     }
 
-    static let snapshotAdvice = SnapshotAdvice.text
-
     /// Returns an error if an operator would start empty after the snapshot of a database, which is read only once.
     private static func snapshotMismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
         let sources = job.endpoints.sources
@@ -251,8 +249,8 @@ struct StreamRecovery {
             retry: .never,
             "the program is incompatible with its stored state: \(list); new state would lack the rows that the job has "
                 + "already read from the database, so undo the change (if a column was altered, declare the earlier "
-                + "columns in CREATE TABLE), or \(self.snapshotAdvice)"
-        )
+                + "columns in CREATE TABLE), or \(SnapshotAdvice.text)"
+        ).with(.needsSnapshot)
     }
 
     /// Returns an error if the state in a checkpoint is incompatible with the current job.

@@ -23,13 +23,13 @@ extension StreamRunner {
         let advice =
             self.transactionalGroups.isEmpty
             ? "start again with another --state, or pass --allow-drop to compute results from the new input only"
-            : StreamRecovery.snapshotAdvice
+            : SnapshotAdvice.text
         throw ConnectorError(
             .user,
             retry: .never,
             "cannot continue with more input: the earlier run reached the end of its input or was drained, which "
                 + "discarded the state of \(names.joined(separator: ", ")); \(advice)"
-        )
+        ).with(self.transactionalGroups.isEmpty ? .other : .needsSnapshot)
     }
 
     /// Returns whether a split's topic was removed from its source, and resumes at this position if it is added again.
@@ -110,7 +110,7 @@ extension StreamRunner {
             let newest = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 try sink.newestEpoch(besides: tokens)
             }
-            if let newest, newest > manifest.number { try self.refuseRepetition(of: newest, from: manifest.number) }
+            try self.refuseRepetition(of: newest, from: manifest.number)
             if let newest, newest < .max { self.coordinator.skipNumbers(through: newest) }
             try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 try sink.resumeStream(keeping: tokens)

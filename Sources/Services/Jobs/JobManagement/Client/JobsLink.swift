@@ -291,4 +291,11 @@ extension JobCatalog.Job {
         self.state == .failed || self.isRetrying
             ? ProgramResult(json: self.detail)?.failure ?? "its job has failed" : nil
     }
+
+    /// The error with which the job's program has failed recently, as opposed to the loss of a process.
+    package var programFailure: (message: String, fault: JobFault)? {
+        if let failure { return (failure, ProgramResult(json: self.detail)?.knownFault ?? .other) }
+        let recent = self.restarts.trouble(at: SystemWallClock().millisecondsSince1970)
+        return recent.last { $0.fault != .interrupted }.map { ($0.reason, $0.fault) }
+    }
 }

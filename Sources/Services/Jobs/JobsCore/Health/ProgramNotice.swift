@@ -1,4 +1,4 @@
-/// A fact that a worker lists among its stream statuses, where the managers of earlier releases ignore it.
+/// A fact that a worker reports together with the statuses of its streams.
 package enum ProgramNotice: Hashable, Sendable {
     /// The program is failing, because an external system is unavailable.
     case outage(String)

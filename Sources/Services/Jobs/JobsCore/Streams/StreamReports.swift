@@ -13,16 +13,12 @@ package struct StreamReports: Sendable {
 
     package init() {}
 
-    /// Applies a worker's report, and returns its notices.
-    @discardableResult
-    package mutating func note(_ report: [String]) -> [ProgramNotice] {
-        let notices = report.compactMap { ProgramNotice(parsing: $0) }
-        let texts = report.filter { ProgramNotice(parsing: $0) == nil }
+    /// Applies a worker's report.
+    package mutating func note(_ texts: [String], _ notices: [ProgramNotice] = []) {
         if self.hasReported || !texts.isEmpty { (self.texts, self.hasReported) = (texts, true) }
-        if !report.isEmpty || self.cause?.isCurrent == true { self.cause = nil }
+        if !texts.isEmpty || !notices.isEmpty || self.cause?.isCurrent == true { self.cause = nil }
         for case .waiting(let cause) in notices { self.cause = (cause, true) }
         for case .outage(let cause) in notices { (self.cause, self.hasReported) = ((cause, false), false) }
-        return notices
     }
 
     package var hasOutage: Bool { self.cause != nil }

@@ -34,8 +34,8 @@ extension ManifestSection {
 extension CheckpointManifest {
     private static let endsPrefix = "ends of "
 
-    /// The `stage` entries of the text.
-    var storedStages: [String: Int64] {
+    /// The `stage` entries of the text, which a worker of 0.5.0 also expects when it starts.
+    package var storedStages: [String: Int64] {
         var stages = self.stageWatermarks
         for (section, rows) in self.sections where !self.usesSections {
             for (name, value) in rows.compactMap(section.stage) { stages[name] = value }

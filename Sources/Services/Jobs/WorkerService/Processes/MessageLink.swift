@@ -45,9 +45,9 @@ final class MessageLink: Sendable {
 }
 
 extension MessageLink: ManagerRoute {
-    func send(_ message: WorkerMessage) { self.send(message.bytes) }
+    func send(_ message: WorkerMessage) { self.send(all: message.encoded()) }
 
-    func sendAndWait(_ message: WorkerMessage) { _ = self.sendAndWait(message.bytes) }
+    func sendAndWait(_ message: WorkerMessage) { for bytes in message.encoded() { _ = self.sendAndWait(bytes) } }
 }
 
 /// A handler that assembles messages from the bytes of a socket.

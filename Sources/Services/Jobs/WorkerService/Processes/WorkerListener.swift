@@ -84,7 +84,7 @@ package final class WorkerListener: Sendable {
             isFirstLimited: true,
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
-                take: { try self.take(WorkerMessage($0), from: connection) },
+                take: { try self.take(WorkerMessage(received: $0), from: connection) },
                 close: { self.close(connection, $0) }
             )
         )

@@ -71,6 +71,7 @@ extension WorkerMessage {
         case .piece(let piece):
             writer.write((piece.isIndexed ? Tag.indexedPiece : .piece).rawValue)
             piece.write(to: &writer)
+        case .notice(let notice): return Self.note(notice.oldNote).bytes
         case .note(let text):
             writer.write(Tag.note.rawValue)
             writer.write(text)

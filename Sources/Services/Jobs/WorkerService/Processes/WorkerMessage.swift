@@ -115,6 +115,16 @@ package enum WorkerMessage: Hashable, Sendable {
     case note(String)
     /// An event from a worker that runs subtasks of a stream.
     case stream(StreamWorkerEvent)
+    case notice(Notice)
+
+    /// A fact for the status of the job.
+    package enum Notice: Hashable, Sendable {
+        /// The worker is retrying a request to an external system for this reason.
+        case retrying(String)
+        case warning(HealthWarning)
+        /// The next failure is an outage, which only a worker that sends no sections announces.
+        case outage(String)
+    }
 }
 
 /// The current metrics of an attempt.

@@ -228,7 +228,7 @@ package final class WorkerSession: Sendable {
                     self.state.withLock { $0.link = link }
                     self.send(.join(token: self.token, worker: self.identity, host: self.host, port: port))
                 },
-                take: { try self.take(ManagerMessage($0)) },
+                take: { try self.take(ManagerMessage(MessageSections($0).body)) },
                 close: { self.end($0) }
             )
         )
@@ -239,7 +239,7 @@ package final class WorkerSession: Sendable {
         _ prepare: (JobDescription) throws(WorkerRefusal) -> PreparedWork
     ) {
         self.transport.every(milliseconds: RetryBoard.noteMilliseconds) { [weak self] in
-            if let note = RetryBoard.process.note { self?.send(.note(note)) }
+            if let reason = RetryBoard.process.problem { self?.send(.notice(.retrying(reason))) }
         }
         do {
             var found: [StoredOutput] = []
@@ -260,9 +260,9 @@ package final class WorkerSession: Sendable {
             case .stream(let prepared):
                 prepared.stream.warnings?.forward { [weak self] in self?.send(.note($0)) }
                 prepared.messageWarnings?.deliver { [weak self] in
-                    self?.send(.note(HealthWarning(.other, .note, $0).note))
+                    self?.send(.notice(.warning(HealthWarning(.other, .note, $0))))
                 }
-                prepared.sources.reportWarnings { [weak self] in self?.send(.note($0.note)) }
+                prepared.sources.reportWarnings { [weak self] in self?.send(.notice(.warning($0))) }
                 let member = try self.makeMember(prepared)
                 self.state.withLock { $0.member = member }
             }
@@ -280,7 +280,7 @@ package final class WorkerSession: Sendable {
                 token: self.token,
                 transport: self.transport,
                 disks: self.disks,
-                note: { self.send(.note($0)) },
+                note: { self.send(.notice(.warning($0))) },
                 refuse: { self.send(.refused($0)) },
                 send: { self.send(.stream($0)) }
             )
@@ -319,7 +319,7 @@ package final class WorkerSession: Sendable {
         self.transport.close()
     }
 
-    private func send(_ message: WorkerMessage) { self.state.withLock { $0.link }?.send(message.bytes) }
+    private func send(_ message: WorkerMessage) { self.state.withLock { $0.link }?.send(message) }
 
     private func sendMetrics() {
         let (regions, member) = self.state.withLock { ($0.regions, $0.member) }

@@ -63,7 +63,7 @@ final class StatementLedger: StatementComponent {
     }
 
     private func skip(_ entry: BatchLedger.Entry?, at offset: Int) -> Bool {
-        guard let recorder, let entry, entry.isFinished, !entry.isOutdated(by: self.upstream) else {
+        guard let recorder, case .skip(let entry) = BatchRepetition(of: entry, after: self.upstream) else {
             return false
         }
         if entry.intermediates.contains(where: { self.rebuilt.contains($0) || JobOutput(directory: $0).isMissing }) {
@@ -111,7 +111,7 @@ final class StatementLedger: StatementComponent {
         if earlier == nil { try self.refuseRepetition(of: draft, recorder) }
         var job: FinishedJob?
         defer { if let job, let key = keys.first { recorder.note(self.upstream, of: key, after: job.summary) } }
-        guard earlier?.isFinished != true || earlier?.isOutdated(by: self.upstream) != true,
+        guard BatchRepetition(of: earlier, after: self.upstream) != .runForNewInput,
             var attempt = recorder.attempt(keys, outputID: caller.outputID, warn: { caller.warn?($0) })
         else {
             job = try run()

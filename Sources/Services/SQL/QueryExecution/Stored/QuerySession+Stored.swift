@@ -1,5 +1,6 @@
 package import CatalogCore
 package import Columns
+package import CoreTypes
 package import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
@@ -39,8 +40,8 @@ package protocol ViewProvider: Sendable {
     /// Returns what the newest checkpoint of a view records about its input, or nil if it cannot be read.
     func input(of view: StoredObject) throws(QueryError) -> ViewInput?
 
-    /// Returns the error with which the job of a view has failed recently, if it has.
-    func failure(of view: StoredObject) throws(QueryError) -> String?
+    /// Returns the cause for which the job of a view has failed recently, if it has.
+    func fault(of view: StoredObject) throws(QueryError) -> JobFault?
 
     /// Returns why building a view again could correct it, and whether it is unusable or wrong without that.
     func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)?

@@ -8,6 +8,7 @@ internal import RowState
 internal import Storage
 internal import StreamOperators
 internal import StreamQuery
+internal import TableKit
 internal import WorkerService
 
 /// One subtask of a query stage, which consists of an operator followed by its outgoing edges or its destination.
@@ -231,6 +232,6 @@ struct QueryErrors: Sendable {
             domain,
             retry: error.cause == .transient ? .after(.seconds(1)) : .never,
             self.render(error)
-        )
+        ).with(error.fault)
     }
 }

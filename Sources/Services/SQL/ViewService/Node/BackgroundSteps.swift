@@ -25,7 +25,10 @@ final class BackgroundSteps: Sendable {
         guard let attempt else { return }
         let finish: @Sendable (Bool) -> Void = { isDone in
             let next = SystemMonotonicClock().now + min(.milliseconds(100 << min(attempt, 10)), Self.pauseLimit)
-            self.attempts.withLock { $0[job] = isDone ? nil : (attempt, next) }
+            self.attempts.withLock { attempts in
+                assert(attempts[job]?.count == attempt, "a job has one running step at a time")
+                attempts[job] = isDone ? nil : (attempt, next)
+            }
         }
         do { try DetachedThread.start(name: "weir-views") { finish((try? body(attempt)) != nil) } } catch {
             finish(false)

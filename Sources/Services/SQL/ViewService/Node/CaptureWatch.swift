@@ -4,7 +4,6 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import JobManagement
 internal import JobsCore
-internal import Platform
 internal import QueryExecution
 
 /// The search for the views whose tables or columns make a capture fail, so that it can continue without them.
@@ -27,6 +26,7 @@ struct CaptureWatch {
         doubt: String?,
         in catalog: CatalogState
     ) -> CapturePlanner.Trouble? {
+        assert(capture.isCapture, "only a capture has readers to exclude")
         let (failure, readers) = (job.programFailure, catalog.readers(ofCapture: capture.key.name))
         if failure != nil || capture.current?.snapshotCause != nil
             || readers.contains(where: { $0.generation.exclusion != nil })
@@ -36,9 +36,8 @@ struct CaptureWatch {
                 throw Unsettled()
             }
         }
-        guard let current = capture.current, let cause = doubt ?? failure else { return nil }
-        let needsSnapshot =
-            doubt != nil || [SnapshotAdvice.ending, "cannot decode the record"].contains(where: cause.contains)
+        guard let current = capture.current, let cause = doubt ?? failure?.message else { return nil }
+        let needsSnapshot = doubt != nil || failure?.fault == .needsSnapshot || failure?.fault == .undecodable
         let text = cause.replacing("; " + SnapshotAdvice.text, with: "").replacing(
             SnapshotAdvice.text,
             with: "wait for the snapshot"
@@ -64,13 +63,5 @@ struct CaptureWatch {
                 state.annotate(generation.id, of: view.key, Generation.exclusionNote, problem)
             }
         }
-    }
-}
-
-extension JobCatalog.Job {
-    /// The error with which the job's program has failed recently, as opposed to the loss of a process.
-    var programFailure: String? {
-        let recent = self.restarts.trouble(at: SystemWallClock().millisecondsSince1970).map(\.reason)
-        return self.failure ?? recent.last { $0.hasPrefix("its program failed") }
     }
 }

@@ -117,6 +117,7 @@ final class ViewDriver {
                 ) { $1 }
                 if versions.last?.script == generation.script { versions.removeLast() }
                 if versions.count == Self.versionLimit { versions.remove(at: 1) }
+                assert(versions.count < Self.versionLimit, "a generation keeps a bounded number of scripts")
                 self.versions[generation.id] = versions + [(generation.script, secrets)]
             }
         }
@@ -207,9 +208,7 @@ final class ViewDriver {
         guard let checkpoint = job.checkpoints.first, let new = try? self.manifests.read(checkpoint, present),
             new.isReady
         else {
-            let repeated = job.restarts.reasons.last {
-                $0.reason.hasPrefix("its program failed") && $0.count >= Self.failureLimit
-            }
+            let repeated = job.restarts.reasons.last { $0.fault != .interrupted && $0.count >= Self.failureLimit }
             return repeated.map { .failed($0.reason) }
         }
         if let error = new.rowError { return .failed(error) }

@@ -252,6 +252,7 @@ final class ViewFollower: Sendable {
             gate.current(of: id)
         }
         var loss = view.served?.loss
+        assert(checkpoint.manifest.number == committed.number, "a reader serves only the committed checkpoint")
         if view.served?.job != committed.job {
             let input = checkpoint.manifest.viewInput
             loss = generation.options.allowsPartial ? nil : input.loss(since: generation.originalInput)

@@ -1,7 +1,7 @@
 package import CatalogCore
 package import Columns
 internal import ConnectorKit
-internal import CoreTypes
+package import CoreTypes
 internal import Environment
 internal import JobManagement
 package import JobsCore
@@ -112,10 +112,10 @@ extension ViewReaders {
         return sample.hasLostRecords ? ("it has dropped records or lost input", false) : nil
     }
 
-    package func failure(of view: StoredObject) throws(QueryError) -> String? {
+    package func fault(of view: StoredObject) throws(QueryError) -> JobFault? {
         try self.cluster { link in
             try view.current.flatMap { try link.generations().jobs[$0.id] }.flatMap { try link.job($0.id) }?
-                .programFailure
+                .programFailure?.fault
         }
     }
 
@@ -189,7 +189,7 @@ extension ViewReaders {
     /// Returns whether a job's last restart had a recent cause for which its source advises a new snapshot.
     private func needsSnapshot(_ id: UInt64?) -> Bool {
         guard let id, let job = try? self.follower.link.job(id) else { return false }
-        return job.programFailure?.contains(SnapshotAdvice.ending) == true
+        return job.programFailure?.fault == .needsSnapshot
     }
 
     /// Waits while `awaited` returns a generation, whose progress it reports.

@@ -2,6 +2,7 @@ package import CatalogCore
 internal import ClusterService
 package import Columns
 internal import ConnectorKit
+internal import CoreTypes
 internal import Environment
 package import JobManagement
 internal import JobsCore
@@ -206,9 +207,11 @@ package final class ViewReaders: ViewProvider {
 
     /// Returns the error of a view's job, or that of its capture unless a new snapshot will end it.
     private func failure(of view: StoredObject, _ job: GenerationJob?) throws(QueryError) -> String? {
-        func failure(of job: GenerationJob?) throws(QueryError) -> String? {
-            guard let job, job.state == .failed else { return nil }
-            return try self.cluster { try $0.job(job.id) }?.failure.map { CaptureUse.hidingDigests(in: $0) }
+        func failure(of job: GenerationJob?, except fault: JobFault? = nil) throws(QueryError) -> String? {
+            guard let job, job.state == .failed, let entry = try self.cluster({ try $0.job(job.id) }),
+                entry.programFailure?.fault != fault
+            else { return nil }
+            return entry.failure.map { CaptureUse.hidingDigests(in: $0) }
         }
         if let own = try failure(of: job) { return own }
         let input = self.follower.state.withLock { state in
@@ -216,8 +219,8 @@ package final class ViewReaders: ViewProvider {
                 $0.snapshotCause == nil ? state.generations.jobs[$0.id] : nil
             }
         }
-        let shared = try failure(of: input)
-        return view.current?.exclusion ?? (shared?.contains(SnapshotAdvice.ending) == true ? nil : shared)
+        let shared = try failure(of: input, except: .needsSnapshot)
+        return view.current?.exclusion ?? shared
     }
 
     /// Waits until reads of a view reflect everything that was committed before the call, or fail.

@@ -185,9 +185,10 @@ struct ChangeAssembler {
         }
         if let missing {
             throw PostgresError(
-                "the key of a row of \(layout.table) changed, and the server did not send the large value in its "
+                needingSnapshot:
+                    "the key of a row of \(layout.table) changed, and the server did not send the large value in its "
                     + "column \(Quoted.name(layout.columns[missing].name))",
-                help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and \(SlotState.restartAdvice)"
+                help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and "
             )
         }
         try self.append(deletion, self.old, to: member)

@@ -39,9 +39,9 @@ struct CommitMark: Hashable, Sendable {
 /// and no later change of the tables before the job's position.
 struct HistoryCheck {
     static let diverged = PostgresError(
-        "the server's log differs from the one that the job has read, so the database has been restored to an earlier "
-            + "state, or has lost transactions in a failover",
-        help: SlotState.restartAdvice
+        needingSnapshot:
+            "the server's log differs from the one that the job has read, so the database has been restored to an earlier "
+            + "state, or has lost transactions in a failover"
     )
 
     private let mark: CommitMark

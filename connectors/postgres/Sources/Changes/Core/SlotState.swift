@@ -2,8 +2,6 @@ internal import ConnectorKit
 
 /// What the server reports about a replication slot, and the decisions that follow from it.
 struct SlotState: Hashable {
-    static let restartAdvice = SnapshotAdvice.text
-
     let name: String
 
     /// The position before which the server no longer sends transactions.
@@ -33,8 +31,7 @@ struct SlotState: Hashable {
     ) throws(PostgresError) -> SlotState {
         guard let slot, slot.isCompatible else {
             throw PostgresError(
-                "the replication slot \(name) no longer exists, so changes are missing",
-                help: self.restartAdvice
+                needingSnapshot: "the replication slot \(name) no longer exists, so changes are missing"
             )
         }
         guard !slot.isLost else {
@@ -46,21 +43,22 @@ struct SlotState: Hashable {
                 default: ("the server has invalidated it (\(slot.invalidationReason))", "")
                 }
             throw PostgresError(
-                "the replication slot \(name) is lost, because \(cause)",
-                help: "\(remedy)drop the slot with weir postgres slots --drop, and \(self.restartAdvice)"
+                needingSnapshot: "the replication slot \(name) is lost, because \(cause)",
+                help: "\(remedy)drop the slot with weir postgres slots --drop, and "
             )
         }
         guard slot.confirmed <= position else {
             throw PostgresError(
-                "the replication slot \(name) is at \(LogPosition.text(slot.confirmed)), ahead of the checkpoint at "
+                needingSnapshot:
+                    "the replication slot \(name) is at \(LogPosition.text(slot.confirmed)), ahead of the checkpoint at "
                     + "\(LogPosition.text(position)), so the changes in between are no longer available",
-                help: "resume from a newer checkpoint, or \(self.restartAdvice)"
+                help: "resume from a newer checkpoint, or "
             )
         }
         guard position <= endOfLog else {
             throw PostgresError(
-                "the server's log ends before the checkpoint, so the database has been restored to an earlier state",
-                help: self.restartAdvice
+                needingSnapshot:
+                    "the server's log ends before the checkpoint, so the database has been restored to an earlier state"
             )
         }
         return slot

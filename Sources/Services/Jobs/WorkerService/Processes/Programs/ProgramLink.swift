@@ -61,7 +61,7 @@ package final class ProgramLink: Sendable {
                     self.link.withLock { $0 = link }
                     link.send(self.greeting.bytes)
                 },
-                take: { self.receive(try ProgramCommand($0)) },
+                take: { self.receive(try ProgramCommand(MessageSections($0).body)) },
                 close: { self.isFinishing.load(ordering: .acquiring) ? self.closed.signal() : self.end($0) }
             )
         )
@@ -70,7 +70,7 @@ package final class ProgramLink: Sendable {
     /// Sends an event, or lets it wait for the next one, so that both wake the manager only once.
     package func send(_ event: ProgramEvent, canWait: Bool = false) {
         let count = self.deferred.withLock { messages in
-            messages.append(event.bytes)
+            messages.append(event.encoded())
             return messages.count
         }
         if !canWait || count >= Self.deferredLimit { self.flush() }
@@ -90,7 +90,7 @@ package final class ProgramLink: Sendable {
     package func finish(with event: ProgramEvent) {
         self.isFinishing.store(true, ordering: .releasing)
         self.flush()
-        guard self.link.withLock({ $0 })?.sendAndWait(event.bytes) == true else { return }
+        guard self.link.withLock({ $0 })?.sendAndWait(event.encoded()) == true else { return }
         self.closed.wait(milliseconds: Self.acknowledgementMilliseconds)
     }
 

@@ -54,7 +54,7 @@ package final class ProgramListener: Sendable {
             isFirstLimited: true,
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
-                take: { try self.take(ProgramEvent($0), from: connection) },
+                take: { try self.take(ProgramEvent(received: $0), from: connection) },
                 // No action is needed, because the worker's node reports the worker's exit.
                 close: { _ in connection.link = nil }
             )

@@ -150,7 +150,7 @@ package enum ProgramEvent: Hashable, Sendable {
     /// This precedes their requests, and has the encoded placement that puts them beside their files.
     case reading(JobToken, inputs: [UInt8])
     /// The ``StreamStatus`` of each stream as text, sent every second.
-    case progress([String])
+    case progress([String], notices: [ProgramNotice] = [])
     /// The program has ended.
     ///
     /// `detail` is its result for display to users.
@@ -200,7 +200,7 @@ package enum ProgramEvent: Hashable, Sendable {
             writer.write(token.high)
             writer.write(token.low)
             writer.write(inputs)
-        case .progress(let streams):
+        case .progress(let streams, _):
             writer.write(Tag.progress.rawValue)
             writer.write(streams) { text, writer in writer.write(text) }
         case .ended(let state, let detail):

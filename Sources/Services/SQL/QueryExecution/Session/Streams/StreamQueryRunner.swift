@@ -111,8 +111,14 @@ struct StreamQueryRunner: StatementComponent {
         let distribution = try self.distribution(planned, draft, resources, note: warn)
         self.ledger.warnOfKeptRows(draft)
         let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
-        let id = JobID.random()
-        let source = self.text.displayed
+        let launch = StreamLaunch(
+            .random(),
+            self.text.displayed,
+            options.streaming,
+            options.settings,
+            observer,
+            options.trace
+        )
         let usesEventTime = draft.inputs.contains { $0.reference.watermark != nil }
         let readsViews = draft.followsViews
         let view = self.text.view.map {
@@ -126,20 +132,9 @@ struct StreamQueryRunner: StatementComponent {
             return view
         }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
-            var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
-            (run.warn, run.view, run.usesEventTime, run.readsViews) = (warn, view, usesEventTime, readsViews)
-            run.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
-            var distribution = distribution
-            distribution?.settings.incarnation = incarnation
-            return StreamJob(
-                id: id,
-                stream: stream,
-                endpoints: try endpoints(),
-                source: source,
-                options: run,
-                distribution: distribution,
-                trace: options.trace
-            )
+            try launch.job(stream, endpoints(), distribution, incarnation: incarnation) {
+                ($0.view, $0.usesEventTime, $0.readsViews) = (view, usesEventTime, readsViews)
+            }
         }
         let driver: RestartingStream
         do { driver = RestartingStream(try make(1), note: warn, make: make) } catch {
@@ -204,14 +199,8 @@ struct StreamQueryRunner: StatementComponent {
         )
         (description.parallelism, description.threadCount) = (resources.parallelism, resources.threadCount)
         (description.memoryBytes, description.tableBytes) = (resources.memoryBytes, resources.tableBytes)
-        var settings = DistributedStream.Settings()
-        (settings.processCount, settings.description) = (processCount, description)
-        if let cluster = self.options.streamCluster {
-            (settings.host, settings.security) = (cluster.host, cluster.security)
-        }
-        let launcher =
-            self.options.streamCluster?.launcher ?? ChildWorkerLauncher(scratchDirectory: resources.spillDirectory)
-        return StreamDistribution(settings: settings, launcher: launcher, note: note)
+        let (cluster, scratch) = (self.options.streamCluster, resources.spillDirectory)
+        return StreamDistribution(description, processCount: processCount, on: cluster, scratch: scratch, note: note)
     }
 }
 

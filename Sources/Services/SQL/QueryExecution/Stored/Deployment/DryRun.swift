@@ -1,5 +1,6 @@
 internal import CatalogCore
 internal import Columns
+internal import CoreTypes
 internal import JobsCore
 internal import Locks
 internal import QueryPlan
@@ -151,7 +152,7 @@ private struct NoViews: ViewProvider {
     func supportsNamedLookups() -> Bool { true }
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
-    func failure(of view: StoredObject) -> String? { nil }
+    func fault(of view: StoredObject) -> JobFault? { nil }
     func repair(of view: StoredObject) -> (reason: String, isRequired: Bool)? { nil }
     func wait(for generation: String, of view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) {}
     func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) {}

@@ -1,5 +1,6 @@
 internal import CatalogCore
 internal import Columns
+internal import CoreTypes
 internal import SimulationSwitch
 internal import StreamFormats
 
@@ -20,7 +21,7 @@ struct HistoryCheck: StatementComponent {
         else { return [] }
         let losses = try self.views.input(of: view).map { plan.losses(since: $0, self.cancellation) } ?? [:]
         // Only the job notices that a topic has the same name and other messages.
-        let isReplaced = try self.views.failure(of: view)?.contains("recreated") == true
+        let isReplaced = try self.views.fault(of: view) == .lostInput
         return plan.origins(self.streamFormats).map { name, origin in
             (origin, losses[name] ?? (isReplaced ? "a topic that the view has read was recreated" : nil))
         }

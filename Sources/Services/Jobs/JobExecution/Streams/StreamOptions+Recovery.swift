@@ -1,0 +1,30 @@
+internal import ConnectorKit
+internal import JobsCore
+
+extension StreamOptions {
+    var consent: DeliveryRecovery.Consent { .init(duplicates: self.allowsDuplicates, loss: self.allowsDrop) }
+
+    /// Decides how the stream resumes with one sink, and throws if it must not.
+    @discardableResult
+    func recovery(
+        from number: Int64,
+        hasOutput: Bool = false,
+        _ sink: DeliveryRecovery.Sink,
+        recorded: Int64?
+    ) throws(ConnectorError) -> DeliveryRecovery {
+        let recovery = DeliveryRecovery(
+            checkpoint: number,
+            hasOutput: hasOutput,
+            sink,
+            recorded: recorded,
+            self.consent
+        )
+        guard case .refuse(let refusal) = recovery else { return recovery }
+        let domain: ConnectorError.Domain = if case .markerMissing = refusal { .external } else { .user }
+        throw ConnectorError(
+            domain,
+            retry: .never,
+            refusal.message(checkpoint: number, isOnCluster: self.locator != nil)
+        )
+    }
+}
