@@ -12,6 +12,7 @@ extension ClusterStreams {
         switch kind {
         case .watchRestart: self.watchRestart(of: job)
         case .cancelInRestart: self.cancelInRestart(job, &random)
+        case .renameSink: self.renameSink(of: job)
         case .crowdMemory: self.crowdMemory(&random)
         case .restoreBackup: self.restoreBackup()
         case .recreateOutput:

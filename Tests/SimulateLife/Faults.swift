@@ -37,7 +37,7 @@ final class Faults {
             process.preemption = isWorker && self.slowCount > 0 ? self.slow : self.usual
             guard process.arguments[0] == "worker" else { return }
             self.world.note("\(process) starts\(process.runsProgram ? " a program" : "")")
-            if process.arguments.contains("--mixed-cluster") {
+            if process.arguments.contains("--without-sections") {
                 self.world.violate("nodes of one release use its formats", "\(process) writes old formats")
             }
             process.messagesLeft = self.doomedStarts.popLast()

@@ -119,6 +119,8 @@ struct LifePlan: CustomStringConvertible {
         case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink]
         case .local: [.watchOutage, .runReports]
         case .chain: [.watchOutage, .restartInOutage, .watchRestart]
+        case .job where self.sink == .topic && self.language == .sql:
+            [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup, .renameSink, .renameSink]
         case .job: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
         case .views: [.watchOutage, .restartInOutage]
         }

@@ -1,5 +1,6 @@
 import Columns
 import ConnectorKit
+import CoreTypes
 import Platform
 
 /// The address and the password of a model database.
@@ -74,7 +75,7 @@ extension Database {
     }
 
     static func snapshotFailure(_ problem: String) -> ConnectorError {
-        self.failure("\(problem); \(SnapshotAdvice.text)")
+        self.failure("\(problem); \(SnapshotAdvice.text)").with(.needsSnapshot)
     }
 
     static func transientFailure(_ problem: String) -> ConnectorError {

@@ -1,4 +1,5 @@
 import ConnectorKit
+import CoreTypes
 
 /// A model of a Kafka cluster, with the operations of its operator and of other clients.
 package struct Broker: ModelState {
@@ -45,7 +46,7 @@ package struct Broker: ModelState {
                 "cannot read \(split.name) at position \(split.position): the preceding record differs from the last "
                 + "record that was read, which means that the topic was recreated or truncated; start the job without "
                 + "its checkpoints, with :from 'earliest or 'latest"
-            throw ConnectorError(.external, retry: .never, message)
+            throw ConnectorError(.external, retry: .never, message).with(.lostInput)
         }
     }
 

@@ -111,7 +111,7 @@ final class TopicReader: LogReader {
             "cannot read \(split.name) at position \(split.position): the offset is out of range; these records were "
             + "deleted before the job read them, or the topic was recreated; increase retention.ms, and start the job "
             + "without its checkpoints, with :from 'earliest or 'latest"
-        throw ConnectorError(.external, retry: .never, message)
+        throw ConnectorError(.external, retry: .never, message).with(.lostInput)
     }
 
     private func take(_ message: Broker.Message, at offset: Int64, of index: Int, into block: MessageBlock) {

@@ -58,8 +58,11 @@ struct WorkerCommand: ToolCommand {
     @Option(help: "The position at which the worker's node publishes the worker's share of its memory.")
     var memorySeat: Int?
 
-    @Flag(help: "Write checkpoints that the previous release can read.")
+    @Flag(help: "Write checkpoints that releases without shares can read.")
     var mixedCluster = false
+
+    @Flag(help: "Write checkpoints and messages that 0.5.0 can read.")
+    var withoutSections = false
 
     func validate() throws {
         guard self.place >= 0, self.incarnation >= 1 else {
@@ -84,6 +87,7 @@ struct WorkerCommand: ToolCommand {
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
         if self.mixedCluster { CheckpointFormats.restrict() }
+        if self.withoutSections { CheckpointFormats.omitSections() }
         if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }
         let security: NodeTLS?
         do {

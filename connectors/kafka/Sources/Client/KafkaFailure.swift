@@ -1,5 +1,6 @@
 internal import CRdkafka
 internal import ConnectorKit
+internal import CoreTypes
 
 /// A failure reported by librdkafka.
 struct KafkaFailure: Error, Hashable, Sendable {
@@ -48,6 +49,7 @@ struct KafkaFailure: Error, Hashable, Sendable {
         let advice = advice ?? self.advice(configuration)
         let message = "cannot \(attempt): \(configuration.redacted(self.reason)); \(advice)"
         return ConnectorError(kind.domain, retry: kind.retry, message, file: file, line: line)
+            .with(kind == .positionOutOfRange ? .lostInput : .other)
     }
 
     /// The first librdkafka version whose SCRAM messages Kafka 4 accepts.

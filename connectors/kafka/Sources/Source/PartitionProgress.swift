@@ -85,7 +85,7 @@ struct PartitionProgress {
             "cannot read \(self.partition.name) at position \(self.next): the preceding record differs from the last "
             + "record that was read, which means that the topic was recreated or truncated; start the job without "
             + "its checkpoints, with :from 'earliest or 'latest"
-        return ConnectorError(.external, retry: .never, message)
+        return ConnectorError(.external, retry: .never, message).with(.lostInput)
     }
 
     /// Marks the partition's log for verification after an event that may have replaced it.

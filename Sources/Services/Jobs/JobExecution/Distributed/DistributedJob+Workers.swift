@@ -86,7 +86,7 @@ extension DistributedJob {
         let isRight = self.state.withLock { $0.take(message, from: worker) }
         switch message {
         case .refused(let reason): self.drop(worker, because: "cannot run the job: \(reason)", cause: .permanent)
-        case .note(let text) where self.ends.retries.accept(note: text): break
+        case .notice(.retrying(let reason)): self.ends.retries.report(reason)
         case .note(let text) where self.ends.work.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
         case .output(let attempt, let result): self.complete(result, of: attempt, on: worker)
@@ -144,7 +144,7 @@ extension DistributedJobState {
     mutating func take(_ message: WorkerMessage, from worker: WorkerID) -> Bool {
         switch message {
         case .join, .piece, .stream: return false
-        case .refused, .note: return true
+        case .refused, .note, .notice: return true
         case .ready(let found):
             // Ignore a worker that was abandoned before it became ready.
             guard self.fleet.isCurrent(worker) else { return true }

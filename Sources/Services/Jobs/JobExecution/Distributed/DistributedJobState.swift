@@ -269,7 +269,7 @@ struct DistributedJobState {
         let message =
             "\(self.coordinator.configuration.lossLimit) worker processes were lost while processing the same input: "
             + "\(places); last failure: \(failure.message); inspect those records, or give the job more memory"
-        self.failures.append(JobFailure(failure.cause, message: message))
+        self.failures.append(JobFailure(failure.cause, message: message, fault: failure.fault))
     }
 
     private func text(of place: WorkPlace) -> String {

@@ -101,6 +101,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
 
     /// Whether the worker must write checkpoints that the previous release reads.
     package var isClusterMixed = false
+    package var omitsSections = false
 
     package init(
         host: String = "127.0.0.1",
@@ -129,6 +130,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         ]
         if let credentials { arguments += ["--credentials", credentials] }
         if self.isClusterMixed { arguments.append("--mixed-cluster") }
+        if self.omitsSections { arguments.append("--without-sections") }
         if let memorySeat { arguments += ["--memory-seat", String(memorySeat)] }
         if let stateDirectory { arguments += ["--state", stateDirectory] }
         if let outputDirectory { arguments += ["--outputs", outputDirectory] }

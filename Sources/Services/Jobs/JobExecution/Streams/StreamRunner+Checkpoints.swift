@@ -244,9 +244,7 @@ extension StreamRunner {
             (left.key.position(in: stream), left.key.index) < (right.key.position(in: stream), right.key.index)
         }
         if stream.isDataflow { Self.notePorts(parts, in: stream, &manifest) }
-        if self.hasDiscardedState(at: number) {
-            manifest.stageWatermarks[CompiledStream.discardedID] = WatermarkTracker.end
-        }
+        manifest.hasDiscardedState = self.hasDiscardedState(at: number)
         let isUnaligned = ordered.contains { $0.value.inFlight != nil }
         for (subtask, part) in ordered {
             if isUnaligned { Self.note(part, of: subtask, in: stream, &manifest) }

@@ -186,8 +186,10 @@ struct StreamRunner {
     /// Refuses to resume if the output of a later checkpoint would be written again.
     ///
     /// Throws an error unless duplicates are allowed.
-    func refuseRepetition(of newest: Int64, from number: Int64) throws(ConnectorError) {
-        guard !self.job.options.allowsDuplicates else { return }
+    func refuseRepetition(of marker: Int64?, from number: Int64) throws(ConnectorError) {
+        let consent = self.job.options.consent
+        let recovery = DeliveryRecovery(checkpoint: number, hasOutput: false, .marked(marker), recorded: nil, consent)
+        guard case .refuse(.duplicates(let newest)) = recovery else { return }
         let what = newest == .max ? "the final output" : "the output of checkpoint \(newest)"
         throw ConnectorError(
             .user,

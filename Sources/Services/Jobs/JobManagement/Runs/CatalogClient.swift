@@ -55,6 +55,7 @@ package struct CatalogClient {
         guard let known = self.read(), known.epoch == job.epoch,
             let epoch = self.command(.begin(job.id), whileWanted: isWanted)
         else { return nil }
+        assert(epoch > job.epoch, "a new run fences off the earlier ones")
         // If this command is lost, the next leader restarts the job.
         _ = self.command(.manage(job.id, epoch: epoch, manager), whileWanted: isWanted)
         if job.runCount > 0, job.state != .submitted {
@@ -96,13 +97,18 @@ package struct CatalogClient {
     func note(
         _ cause: JobRestart.Cause,
         because reason: String,
+        fault: JobFault = .interrupted,
         on node: ReplicaID,
         _ epoch: UInt64,
         done: @escaping @Sendable () -> Void = {}
     ) {
         let restart = JobRestart(cause, because: reason, on: node, at: SystemWallClock().millisecondsSince1970)
-        let command = JobCommand.restart(self.job, epoch: epoch, restart)
-        self.node.post { node in node.call(.command(command.encoded), group: JobCatalog.group) { _ in done() } }
+        self.node.post { [job] node in
+            var restart = restart
+            if node.version(of: .jobs) >= JobCatalog.sectionsVersion { restart.recordedFault = fault }
+            let command = JobCommand.restart(job, epoch: epoch, restart)
+            node.call(.command(command.encoded), group: JobCatalog.group) { _ in done() }
+        }
     }
 
     /// Returns the job's current catalog entry, or nil if no leader could be reached.

@@ -19,9 +19,6 @@ package struct ProgramReview: Sendable {
     /// Only one job with a given name may run them.
     package var definesActors = false
 
-    /// The prefix of the error reported if a replacement program lacks one of its predecessor's streams.
-    package static let missingStreamPrefix: String = "the new program has no stream"
-
     /// Whether the program has a service, a consumer or a health check.
     ///
     /// A failed replacement of such a program is rolled back.

@@ -260,7 +260,13 @@ final class ProgramRun: ManagedRun {
             }
             // The first line of a failure summarises it.
             self.state.withLock { $0.problem = failure?.split(separator: "\n").first.map { String($0) } }
-            self.catalog.note(.failure, because: failure ?? "its program failed", on: self.workers.id, epoch)
+            self.catalog.note(
+                .failure,
+                because: failure ?? "its program failed",
+                fault: .other,
+                on: self.workers.id,
+                epoch
+            )
             report = self.makeReport()
         }
     }

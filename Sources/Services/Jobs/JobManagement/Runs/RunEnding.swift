@@ -14,6 +14,7 @@ struct RunEnding: Sendable {
 
 extension RunEnding {
     init(_ state: JobCatalog.Job.State, _ report: ProgramReport = ProgramReport(), failure: String?) {
+        assert(state.isTerminal, "a run ends in a terminal state")
         self.init(state: state, detail: report.text(failure: failure, limit: JobCatalog.detailBytesLimit))
     }
 

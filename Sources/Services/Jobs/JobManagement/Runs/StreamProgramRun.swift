@@ -171,7 +171,7 @@ final class StreamProgramRun: ManagedRun {
         let files = self.runner.files(ofStreams: job) {
             self.state.withLock { !$0.isAbandoned && !$0.inputs.contains(.stopRequested) }
         } waiting: { cause in
-            self.state.withLock { _ = $0.reports.note([ProgramNotice.waiting(cause).text]) }
+            self.state.withLock { $0.reports.note([], [.waiting(cause)]) }
         }
         var runState = RunState(
             epoch: epoch,
@@ -223,7 +223,7 @@ final class StreamProgramRun: ManagedRun {
         let unplaced = self.workers.want(of: self.id).map { "; a worker is waiting for \($0)" } ?? ""
         self.state.withLock { state in
             state.situation = (runState.locality.want ?? runState.supervisor.situation) + unplaced
-            if let want = runState.locality.want { state.reports.note([ProgramNotice.waiting("the job \(want)").text]) }
+            if let want = runState.locality.want { state.reports.note([], [.waiting("the job \(want)")]) }
         }
     }
 
@@ -294,7 +294,8 @@ final class StreamProgramRun: ManagedRun {
         }
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
-        self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch) {
+        let fault = restart.detail.map { ProgramResult(json: $0)?.knownFault ?? .other } ?? .interrupted
+        self.catalog.note(restart.isFailure ? .failure : .move, because: reason, fault: fault, on: node, epoch) {
             self.state.withLock { $0.unloggedReason = nil }
         }
     }
@@ -454,9 +455,9 @@ final class StreamProgramRun: ManagedRun {
             checkpoint.job = self.id
             self.enqueue(.published(checkpoint, incarnation: incarnation))
         case .reading(let token, let placement): self.members.noteReading(token, try? InputPlacement(placement))
-        case .progress(let streams):
+        case .progress(let streams, let notices):
             self.state.withLock { state in
-                let notices = state.reports.note(streams)
+                state.reports.note(streams, notices)
                 // A replacement must fail instead of waiting, so that its predecessor resumes.
                 if !state.isOnTrial { state.inputs += notices.map { .noticed($0, incarnation: incarnation) } }
                 state.unreadReport = streams

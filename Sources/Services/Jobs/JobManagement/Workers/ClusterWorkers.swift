@@ -393,6 +393,7 @@ final class ClusterWorkers: Sendable {
         )
         let seat = self.memory.add(workerOf: order.job)
         (launcher.memorySeat, launcher.isClusterMixed) = (seat?.seat, order.isClusterMixed)
+        launcher.omitsSections = !self.versions.hasSections
         let release: @Sendable () -> Void = { if let seat { self.memory.remove(seat.number) } }
         do {
             // Hold the lock until the process is registered, so that an immediate exit is handled after the

@@ -67,11 +67,13 @@ package struct JobFailure: Error, Hashable, Sendable {
     /// The array is empty for other failures.
     package let places: [WorkPlace]
 
-    /// Whether an external system is unavailable, which the encoding of a failure omits.
+    /// Whether an external system is unavailable.
     package var isOutage = false
+    package var fault: JobFault
 
-    package init(_ cause: Cause, message: String, places: [WorkPlace] = []) {
+    package init(_ cause: Cause, message: String, places: [WorkPlace] = [], fault: JobFault = .other) {
         self.cause = cause
+        self.fault = fault
         self.message = message
         self.places = places
     }

@@ -14,6 +14,8 @@ extension JobCatalog {
     package static let layersVersion = 8
     /// The version of the jobs service whose views identify their lookup tables by name.
     package static let namedLookupsVersion: Int = 9
+    /// The version of the jobs service that reads the sections of manifests and messages, and the kinds of failures.
+    package static let sectionsVersion: Int = 9
 }
 
 extension JobSubmission {

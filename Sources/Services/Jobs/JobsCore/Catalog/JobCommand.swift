@@ -243,6 +243,7 @@ package enum JobCommand: Hashable, Sendable {
             Self.append([restart.node], to: &writer)
             writer.append(UInt64(bitPattern: restart.lastAt))
             writer.append(counted: restart.reason.utf8)
+            if let fault = restart.recordedFault { writer.append(counted: fault.rawValue.utf8) }
         }
         return writer.bytes
     }
@@ -312,7 +313,11 @@ package enum JobCommand: Hashable, Sendable {
                 let node = Self.nodes(&reader)?.first, let time = reader.read(UInt64.self),
                 let reason = reader.readText(limit: JobRestart.reasonBytesLimit)
             else { return nil }
-            let restart = JobRestart(cause, because: reason, on: node, at: Int64(bitPattern: time))
+            var restart = JobRestart(cause, because: reason, on: node, at: Int64(bitPattern: time))
+            if reader.count > 0 {
+                guard let name = reader.readText(limit: JobRestart.reasonBytesLimit) else { return nil }
+                restart.recordedFault = JobFault(name: name)
+            }
             return .restart(id, epoch: epoch, restart)
         case Tag.end:
             guard let epoch = reader.read(UInt64.self),

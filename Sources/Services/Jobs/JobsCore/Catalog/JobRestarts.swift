@@ -20,6 +20,9 @@ package struct JobRestart: Hashable, Sendable {
     package let reason: String
     package let cause: Cause
 
+    /// The typed cause, which is recorded only if all nodes have ``JobCatalog/sectionsVersion``.
+    package var recordedFault: JobFault?
+
     /// The node on which the job ran at the most recent occurrence.
     package fileprivate(set) var node: ReplicaID
 
@@ -76,6 +79,7 @@ package struct JobRestarts: Hashable, Sendable {
             return
         }
         var again = self.reasons.remove(at: known)
+        again.recordedFault = restart.recordedFault
         again.node = restart.node
         again.lastAt = max(again.lastAt, restart.lastAt)
         again.count = again.count == .max ? .max : again.count + 1
@@ -98,7 +102,8 @@ package struct JobRestarts: Hashable, Sendable {
     func text(of job: UInt64) -> String {
         let lines = self.reasons.map { restart in
             let reason = restart.reason.map { $0.isNewline ? Self.lineSeparator : $0 }
-            return "\(restart.cause.rawValue) \(restart.node.node) \(restart.node.incarnation) "
+            let fault = restart.recordedFault.map { ":" + $0.rawValue } ?? ""
+            return "\(restart.cause.rawValue)\(fault) \(restart.node.node) \(restart.node.incarnation) "
                 + "\(restart.firstAt) \(restart.lastAt) \(restart.count) \(String(reason))"
         }
         return (["\(job) \(self.count)"] + lines).joined(separator: "\n")
@@ -117,12 +122,14 @@ package struct JobRestarts: Hashable, Sendable {
 extension JobRestart {
     fileprivate init?(line: Substring) {
         let parts = line.split(separator: " ", maxSplits: 6, omittingEmptySubsequences: false)
-        guard parts.count == 7, let cause = UInt8(parts[0]).flatMap({ Cause(rawValue: $0) }),
+        let causes = parts[0].split(separator: ":", omittingEmptySubsequences: false)
+        guard parts.count == 7, let cause = UInt8(causes[0]).flatMap({ Cause(rawValue: $0) }),
             let node = UInt32(parts[1]), let incarnation = UInt32(parts[2]),
             let firstAt = Int64(parts[3]), let lastAt = Int64(parts[4]), let count = UInt32(parts[5])
         else { return nil }
         let reason = String(parts[6].map { $0 == "\u{1F}" ? "\n" : $0 })
         self.init(cause, because: reason, on: ReplicaID(node: node, incarnation: incarnation), at: firstAt)
+        self.recordedFault = causes.dropFirst().first.map { JobFault(name: String($0)) }
         self.lastAt = lastAt
         self.count = count
     }

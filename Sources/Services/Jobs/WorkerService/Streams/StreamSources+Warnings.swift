@@ -14,15 +14,3 @@ extension StreamSources {
         }
     }
 }
-
-extension HealthWarning {
-    private static let notePrefix = "health: "
-
-    /// The message with which a worker reports the warning, and which a manager of an earlier release only logs.
-    var note: String { Self.notePrefix + self.line }
-
-    init?(note: String) {
-        guard note.hasPrefix(Self.notePrefix) else { return nil }
-        self.init(parsing: String(note.dropFirst(Self.notePrefix.count)))
-    }
-}

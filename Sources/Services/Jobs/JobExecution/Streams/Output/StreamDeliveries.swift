@@ -150,7 +150,6 @@ struct StreamDeliveries {
         }
         if RestoredFault.removedSinkLosesOutput.isActive { return }
         for name in Set(manifest.deliveries.map(\.sink)).subtracting(self.deliveries.map(\.sink.rawValue)).sorted() {
-            guard (try? store.deliveredCheckpoint(of: name)) ?? 0 < manifest.number else { continue }
             try self.reportUnclaimedOutput(of: name, in: manifest)
         }
     }
@@ -164,18 +163,22 @@ struct StreamDeliveries {
     }
 
     /// Refuses to lose the pending output of a sink that has been removed, renamed or given another connector.
-    ///
-    /// Only a warning is possible if the output may have been delivered, as by another node or to a directory.
     private func reportUnclaimedOutput(of sink: String, in manifest: CheckpointManifest) throws(ConnectorError) {
         let hasOutbox = self.hasOutbox(of: sink, in: manifest)
-        guard hasOutbox || !manifest.isSavepoint && !self.directSinks.contains(where: { $0.name.rawValue == sink })
-        else { return }
-        let subject = "checkpoint \(manifest.number) has output for the sink \(sink), which has been removed or changed"
-        guard hasOutbox, self.job.options.locator == nil, !self.job.options.allowsDrop else {
-            return self.job.options.warn("\(subject); that output is lost unless the earlier run has delivered it")
-        }
-        let advice = "run the earlier program once to deliver it, or pass --allow-drop to discard it"
-        throw ConnectorError(.user, retry: .never, "cannot resume: \(subject); \(advice)")
+        let hasOutput = hasOutbox || !manifest.isSavepoint && !self.directSinks.contains { $0.name.rawValue == sink }
+        // A delivery to a directory is never recorded.
+        let isReliable = hasOutbox && (self.job.options.locator == nil || !manifest.isSavepoint)
+        let recovery = try self.job.options.recovery(
+            from: manifest.number,
+            hasOutput: hasOutput,
+            .removed(name: sink, isRecordReliable: isReliable),
+            recorded: try? self.job.options.store?.deliveredCheckpoint(of: sink)
+        )
+        guard recovery == .abandon else { return }
+        let text =
+            "checkpoint \(manifest.number) has output for the sink \(sink), which has been removed or changed; that "
+            + "output is lost unless the earlier run has delivered it"
+        self.job.warnings.report(HealthWarning(.lostOutput, .warning, text))
     }
 
     private mutating func direct(
@@ -213,7 +216,7 @@ struct StreamDeliveries {
         for delivery in self.deliveries where !self.job.options.allowsDuplicates && !self.isFirstRun {
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in try delivery.peek() }
             // Only the marker that is read after fencing can be considered missing.
-            try Self.check(marker ?? 0, try self.recorded(delivery.sink), against: number)
+            try self.job.options.recovery(from: number, .marked(marker ?? 0), recorded: self.recorded(delivery.sink))
         }
         for delivery in self.deliveries {
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in try delivery.open() }
@@ -221,19 +224,10 @@ struct StreamDeliveries {
             newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
             // An existing marker may be about to expire, so postpone the first renewal only if there is no marker yet.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
-            if !self.job.options.allowsDuplicates {
-                try Self.check(delivery.partialCheckpoint ?? marker, recorded, against: number)
-            }
             let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
-            let recovery = DeliveryRecovery(
-                checkpoint: number,
-                hasOutput: !tokens.isEmpty,
-                marker: marker,
-                recorded: recorded,
-                isPartial: delivery.partialCheckpoint != nil
-            )
-            switch recovery {
-            case .nothing: break
+            let sink = DeliveryRecovery.Sink.marked(marker, partial: delivery.partialCheckpoint)
+            switch try self.job.options.recovery(from: number, hasOutput: !tokens.isEmpty, sink, recorded: recorded) {
+            case .nothing, .abandon, .refuse: break
             case .redeliver: try self.redeliver(tokens, checkpoint: number, recorded: recorded, by: delivery)
             // The sink refuses an outdated marker. With --allow-duplicates, it restores the marker for later runs.
             case .restoreMarker(let last): try self.redeliver([], checkpoint: last, recorded: last, by: delivery)
@@ -255,7 +249,7 @@ struct StreamDeliveries {
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in
                 try divided.newestMarker(besides: tokens)
             }
-            if !self.job.options.allowsDuplicates { try Self.check(marker, nil, against: manifest?.number ?? 0) }
+            try self.job.options.recovery(from: manifest?.number ?? 0, .marked(marker), recorded: nil)
             newest = max(newest, marker ?? 0)
         }
         return newest
@@ -309,28 +303,6 @@ struct StreamDeliveries {
         let sink = self.job.endpoints.sinks.first { $0.name == delivery.sink }?.sink
         guard let sink, sink.capabilities.probe != nil else { return try body() }
         return try self.job.waiting(for: sink.summary, graceMilliseconds: Self.graceMilliseconds, body)
-    }
-
-    private static func check(_ marker: Int64?, _ recorded: Int64?, against number: Int64) throws(ConnectorError) {
-        switch DeliveryRecovery.refusal(checkpoint: number, marker: marker, recorded: recorded) {
-        case nil: return
-        case .duplicates(let delivered):
-            let place = number == 0 ? "the beginning" : "checkpoint \(number)"
-            throw ConnectorError(
-                .user,
-                retry: .never,
-                "cannot resume from \(place): the output of checkpoint \(delivered) has already been delivered and "
-                    + "would be duplicated; restore that checkpoint, or pass --allow-duplicates"
-            )
-        case .markerMissing(let recorded):
-            throw ConnectorError(
-                .external,
-                retry: .never,
-                "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
-                    + "the offsets of idle groups, the table was dropped and created again, or this is a different "
-                    + "cluster or store, or a restored database; pass --allow-duplicates to continue without it"
-            )
-        }
     }
 
     private func recorded(_ sink: WrittenOutput.Sink) throws(ConnectorError) -> Int64? {

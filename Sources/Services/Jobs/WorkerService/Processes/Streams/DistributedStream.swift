@@ -284,13 +284,10 @@ package final class DistributedStream: StreamExecution {
         case .refused(let reason):
             self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) cannot run the stream: \(reason)"))
             self.lose(worker.place, "cannot run the stream: \(reason)")
-        case .note(let text) where RetryBoard.process.accept(note: text): break
-        case .note(let text):
-            if let warning = HealthWarning(note: text) { return self.events.warn(warning) }
-            guard case .outage? = ProgramNotice(parsing: text) else {
-                return self.events.note("worker \(worker.place): \(text)")
-            }
-            self.state.withLock { $0.members[worker.place]?.hasOutage = true }
+        case .note(let text): self.events.note("worker \(worker.place): \(text)")
+        case .notice(.retrying(let reason)): RetryBoard.process.report(reason)
+        case .notice(.warning(let warning)): self.events.warn(warning)
+        case .notice(.outage): self.state.withLock { $0.members[worker.place]?.hasOutage = true }
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
             self.lose(worker.place, "sent an unexpected message")
@@ -313,7 +310,7 @@ package final class DistributedStream: StreamExecution {
         case .finished(let subtask, let sent):
             if self.end(subtask, at: place) { self.report.finished(subtask, sent.remainder) }
         case .failed(let subtask, var failure):
-            failure.isOutage = self.state.withLock { $0.members[place]?.hasOutage == true }
+            failure.isOutage = failure.isOutage || self.state.withLock { $0.members[place]?.hasOutage == true }
             self.events.fail(failure)
             if self.end(subtask, at: place) { self.report.cancelled(subtask) }
         case .cancelled(let subtask):

@@ -65,7 +65,7 @@ final class StreamMember: Sendable {
     private let transport: Transport
     private let disks: NodeDisks?
     private let send: @Sendable (StreamWorkerEvent) -> Void
-    private let note: @Sendable (String) -> Void
+    private let note: @Sendable (HealthWarning) -> Void
     private let refuse: @Sendable (String) -> Void
     private let counters: StreamCounters
     private let requests: ManagerRequests
@@ -81,7 +81,7 @@ final class StreamMember: Sendable {
         token: JobToken,
         transport: Transport,
         disks: NodeDisks?,
-        note: @escaping @Sendable (String) -> Void,
+        note: @escaping @Sendable (HealthWarning) -> Void,
         refuse: @escaping @Sendable (String) -> Void,
         send: @escaping @Sendable (StreamWorkerEvent) -> Void
     ) throws(EnvironmentError) {
@@ -182,7 +182,6 @@ final class StreamMember: Sendable {
         var start = StreamStart()
         start.watermark = opening.watermark
         start.stageWatermarks = opening.stageWatermarks
-        self.prepared.stream.warnings?.layouts.restore(opening.stageWatermarks)
         start.lastNumber = opening.lastNumber
         start.state = try opening.state.map { state in
             RestoredState(
@@ -192,6 +191,7 @@ final class StreamMember: Sendable {
                 isContinued: state.isContinued
             )
         }
+        self.prepared.stream.warnings?.layouts.restore(start.state?.sinkLayouts ?? [:])
         let worker = StreamWorker(
             stream: self.prepared.stream,
             endpoints: try self.endpoints(opening, files),
@@ -218,8 +218,8 @@ final class StreamMember: Sendable {
                 manager: { [requests] message throws(ConnectorError) in
                     _ = try requests.ask(.serve(description.sink, message))
                 },
-                warn: { [note] in note(HealthWarning(.other, .note, $0).note) },
-                warnOfLoss: { [note] in note(HealthWarning(.lostOutput, .warning, $0).note) }
+                warn: { [note] in note(HealthWarning(.other, .note, $0)) },
+                warnOfLoss: { [note] in note(HealthWarning(.lostOutput, .warning, $0)) }
             )
             let plan = opening.sharing?.sinks.first { $0.sink == description.sink }
             return plan.flatMap { self.prepared.output?.join($0, context) }
@@ -312,8 +312,6 @@ extension StreamMember: StreamReport {
 
     func failed(_ subtask: StreamSubtaskID, _ error: EngineError) {
         let failure = self.prepared.failure(error)
-        // The encoding of a failure has no field for this, and the managers of earlier releases only log the note.
-        if failure.isOutage { self.note(ProgramNotice.outage(failure.message).text) }
         self.send(.failed(subtask, failure))
     }
 
