@@ -275,6 +275,7 @@ final class ProgramRun: ManagedRun {
             self.catalog.note(
                 moves ? .move : .failure,
                 because: failure ?? "its program failed",
+                fault: .other,
                 on: self.workers.id,
                 epoch
             )

@@ -17,6 +17,8 @@ extension JobCatalog {
 
     /// The version of the jobs service that drains nodes.
     package static let drainVersion: Int = 9
+    /// The version of the jobs service that reads the sections of manifests and messages, and the kinds of failures.
+    package static let sectionsVersion: Int = 9
 }
 
 extension JobSubmission {

@@ -114,6 +114,7 @@ final class ViewDriver {
                 ) { $1 }
                 if versions.last?.script == generation.script { versions.removeLast() }
                 if versions.count == Self.versionLimit { versions.remove(at: 1) }
+                assert(versions.count < Self.versionLimit, "a generation keeps a bounded number of scripts")
                 self.versions[generation.id] = versions + [(generation.script, secrets)]
             }
         }
@@ -205,7 +206,7 @@ final class ViewDriver {
             new.isReady
         else {
             let repeated = job.restarts.reasons.last {
-                $0.reason.hasPrefix("its program failed") && !RestartBudget.view.allows(failures: Int($0.count))
+                $0.fault != .interrupted && !RestartBudget.view.allows(failures: Int($0.count))
             }
             return repeated.map { .failed($0.reason) }
         }
