@@ -105,7 +105,10 @@ struct VerifyCommand: ToolCommand {
                 try server.reply(.get, "/v1/jobs/\(place)/blobs/\(file)?offset=\($0)", as: BlobDocument.self).0.bytes
             }
         }
-        return StreamVerifier(options: options, fetchBlob: blob) { name in
+        let hold: @Sendable () -> Void = {
+            _ = try? server.reply(.get, "/v1/jobs/\(place)/checkpoints?hold=true", as: CheckpointsDocument.self)
+        }
+        return StreamVerifier(options: options, fetchBlob: blob, hold: hold) { name in
             let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0
             guard let stored = reply.checkpoints.first(where: { $0.stream == name || name.isEmpty }) else {
                 let reason = "the job has not taken one yet, has finished, or runs a file with a different name"

@@ -110,7 +110,7 @@ struct BackupWriter {
     /// later checkpoints remove items from the queues that the streams read.
     private func snapshot(matching staged: [StagedSavepoints]) throws -> (store: DataStore, queueSplits: Set<String>) {
         for attempt in 1...Self.snapshotAttemptLimit where !self.isCancelled() {
-            for savepoints in staged { try savepoints.refresh() }
+            for savepoints in staged { try savepoints.refresh(failureCount: attempt - 1) }
             let store = try Self.blocking { [data] in try await data.copy() }
             let positions = StorePositions(staged.flatMap(\.splits), in: store)
             // A stream that has failed may never remove its last items, which it then reads again.

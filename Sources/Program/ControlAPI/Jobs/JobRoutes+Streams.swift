@@ -65,10 +65,15 @@ extension JobRoutes {
     /// The maximum number of attempts to read a checkpoint, which a newer one may replace during the read.
     private static let readAttemptLimit = 5
 
-    func checkpoints(_ context: ControlContext) async throws -> Response {
+    private static let holdMilliseconds: UInt32 = 10_000
+
+    func checkpoints(_ request: Request, _ context: ControlContext) async throws -> Response {
         let (id, jobs) = (try Self.id(context), self.jobs)
         for _ in 0..<Self.readAttemptLimit {
             let job = try await self.job(id)
+            if request.uri.queryParameters["hold"] == "true" {
+                jobs.holdCheckpoints(of: job, milliseconds: Self.holdMilliseconds)
+            }
             let wanted = job.state == .finished && !job.program.isView ? [] : job.checkpoints
             let found = try await self.reviews.onThread { wanted.compactMap(jobs.read) }
             if found.count == wanted.count { return try .json(CheckpointsDocument(checkpoints: found)) }

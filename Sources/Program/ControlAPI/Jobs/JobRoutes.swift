@@ -85,7 +85,7 @@ struct JobRoutes {
             }
         }
         router.post("/v1/jobs/:id/savepoint") { request, context in try await self.savepoint(request, context) }
-        router.get("/v1/jobs/:id/checkpoints") { _, context in try await self.checkpoints(context) }
+        router.get("/v1/jobs/:id/checkpoints") { try await self.checkpoints($0, $1) }
         router.get("/v1/jobs/:id/blobs/:file") { request, context in try await self.blob(request, context) }
         router.get("/v1/jobs/:id/logs") { _, context in
             let job = try await self.job(try Self.id(context), waiting: 0)

@@ -39,6 +39,7 @@ package final class ProgramSession: Sendable {
         var waiting: [String: Wakeup] = [:]
         var lastContact: Duration
         var isView = false
+        var leastInterval: Int64 = 0
         var locators: [String: ShareLocator] = [:]
 
         /// The workers and machines for the program's batch jobs, or nil if they use those of its streams.
@@ -204,6 +205,7 @@ package final class ProgramSession: Sendable {
             self.state.withLock { $0.isStopRequested }
         }
         options.streaming.ownJob = options.clusterJob.map { link.ownJob($0) }
+        options.streaming.leastInterval = { self.state.withLock { $0.leastInterval } }
         options.streaming.agree = { self.agree($0, position: $1) }
         options.streaming.locator = { stream in self.state.withLock { self.locator(of: stream, in: &$0) } }
         let isView = self.state.withLock { $0.isView }
@@ -282,6 +284,7 @@ package final class ProgramSession: Sendable {
                 return state.program
             case .stream(let request): self.feed.add(request)
             case .alive: break
+            case .pace(let interval): state.leastInterval = Int64(interval)
             case .placed(let checkpoint): self.locator(of: checkpoint.stream, in: &state)?.placement = checkpoint
             case .batchCapacity(let workerCount, let machineCount): state.batchCapacity = (workerCount, machineCount)
             case .catchUp(let token): self.catchUps.add(token)

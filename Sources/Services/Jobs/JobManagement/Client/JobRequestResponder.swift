@@ -63,6 +63,9 @@ struct JobRequestResponder: Sendable {
                 let (count, memory) = (self.workers.runningCount, self.workers.memory.report)
                 give(Self.json(NodeLoad(workers: count, slots: self.slotCount, memory: memory)))
             case .probe(let request): self.workers.monitor.respond(to: request) { give(Self.json($0)) }
+            case .hold(let job, let interval):
+                self.workers.commits.hold(job, interval: interval)
+                give(.done)
             case .fitness: give(Self.json(self.workers.monitor.report))
             case .slots: give(.size(Int64(self.slotCount)))
             case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))

@@ -71,6 +71,8 @@ enum NodeRequest: Hashable {
     case probe(ProbeRequest)
     /// Reply with a ``FitnessReport``.
     case fitness
+    /// Makes the next checkpoints of a job that the node manages last for the given milliseconds.
+    case hold(job: UInt64, interval: UInt32)
 
     /// The maximum size of a read.
     ///
@@ -80,7 +82,7 @@ enum NodeRequest: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups, inspect, health, share, file, probe, fitness
+            hasDirectory, history, load, startups, inspect, health, share, file, probe, fitness, hold
     }
 
     var bytes: [UInt8] {
@@ -131,6 +133,10 @@ enum NodeRequest: Hashable {
         case .probe(let request):
             writer.write(Tag.probe.rawValue)
             request.write(to: &writer)
+        case .hold(let job, let interval):
+            writer.write(Tag.hold.rawValue)
+            writer.write(job)
+            writer.write(interval)
         case .fitness: writer.write(Tag.fitness.rawValue)
         case .load: writer.write(Tag.load.rawValue)
         case .health: writer.write(Tag.health.rawValue)
@@ -191,6 +197,7 @@ enum NodeRequest: Hashable {
         case .history: self = .history(job: try reader.read())
         case .file: self = .file(try FileRequest(from: &reader))
         case .probe: self = .probe(try ProbeRequest.read(from: &reader))
+        case .hold: self = .hold(job: try reader.read(), interval: try reader.read())
         case .fitness: self = .fitness
         case .load: self = .load
         case .health: self = .health

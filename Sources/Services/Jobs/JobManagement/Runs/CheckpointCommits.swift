@@ -14,6 +14,8 @@ final class CheckpointCommits: Sendable {
     private let node: ClusterNode
     private let group = Mutex(GroupCommit<(command: [UInt8], complete: Completion)>())
 
+    private let busy = Mutex(BusyStreams())
+
     init(node: ClusterNode) { self.node = node }
 
     private static var now: Int64 { Int64(SystemMonotonicClock().now / .milliseconds(1)) }
@@ -27,6 +29,19 @@ final class CheckpointCommits: Sendable {
                 node.call(.command(command), group: JobCatalog.group) { complete(Self.isCommitted($0)) }
             }
         }
+    }
+
+    /// Records a commit, and returns the least interval until its stream's next early checkpoint.
+    func pace(after checkpoint: StreamCheckpoint) -> UInt32 {
+        UInt32(
+            clamping: self.busy.withLock {
+                $0.noteCommit(job: checkpoint.job, stream: checkpoint.stream, now: Self.now)
+            }
+        )
+    }
+
+    func hold(_ job: UInt64, interval: UInt32) {
+        self.busy.withLock { $0.hold(job: job, interval: Int64(interval), now: Self.now) }
     }
 
     private static func isCommitted(_ result: Result<[UInt8], ClusterError>) -> Bool? {

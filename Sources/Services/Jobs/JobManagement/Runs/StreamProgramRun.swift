@@ -297,6 +297,9 @@ final class StreamProgramRun: ManagedRun {
             self.endTrial(&runState)
             self.state.withLock { [shortages = runState.supervisor.shortages] in $0.reports.shortages = shortages }
             for command in self.placements(&runState) { runState.listener?.send(command) }
+            if !self.isView, self.workers.versions.hasSections {
+                runState.listener?.send(.pace(self.workers.commits.pace(after: checkpoint)))
+            }
             runState.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
         case .stop: runState.listener?.send(.stop)
         case .endWorker:

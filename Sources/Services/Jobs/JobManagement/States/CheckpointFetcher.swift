@@ -10,11 +10,17 @@ struct CheckpointFetcher {
     /// The maximum number of copy attempts.
     ///
     /// A copy is retried if a newer checkpoint replaces the one being copied.
-    private static let attemptLimit = 100
+    private static let attemptLimit = 20
 
-    func checkpoints(of job: UInt64) throws(CheckpointError) -> [StreamCheckpoint] {
+    /// The time by which each failed attempt makes the next checkpoint last longer.
+    private static let holdMilliseconds: UInt32 = 500
+
+    func checkpoints(of job: UInt64, failureCount: Int = 0) throws(CheckpointError) -> [StreamCheckpoint] {
         guard let known = CatalogClient(node: self.node, job: job).read() else {
             throw .state("cannot read the job's checkpoints from the catalog; try again")
+        }
+        if failureCount > 0 {
+            JobsClient(self.node).holdCheckpoints(of: known, milliseconds: UInt32(failureCount) * Self.holdMilliseconds)
         }
         return known.checkpoints
     }
@@ -30,7 +36,7 @@ struct CheckpointFetcher {
     ) throws(CheckpointError) -> Int64 {
         var checkpoint = checkpoint
         var problem = CheckpointError.state("no node has checkpoint \(checkpoint.number) of \(checkpoint.stream)")
-        for _ in 0..<Self.attemptLimit {
+        for attempt in 1...Self.attemptLimit {
             for holder in checkpoint.holders {
                 let source = DiskCheckpointStore(
                     disk: PeerDisk(node: self.node, peer: holder, isWanted: self.isWanted),
@@ -44,7 +50,7 @@ struct CheckpointFetcher {
                     problem = error
                 }
             }
-            let newest = try self.checkpoints(of: job).first { $0.stream == checkpoint.stream }
+            let newest = try self.checkpoints(of: job, failureCount: attempt).first { $0.stream == checkpoint.stream }
             guard let newest, newest != checkpoint else { break }
             checkpoint = newest
         }

@@ -25,8 +25,8 @@ package final class StagedSavepoints {
     package var splits: [SplitProgress] { self.copies.values.flatMap(\.manifest.splits) }
 
     /// Replaces the copies with the newest checkpoints, and transfers only the blobs that are new.
-    package func refresh() throws {
-        for checkpoint in try self.fetcher.checkpoints(of: self.job) {
+    package func refresh(failureCount: Int = 0) throws {
+        for checkpoint in try self.fetcher.checkpoints(of: self.job, failureCount: failureCount) {
             let old = self.copies[checkpoint.stream]?.manifest.number
             guard old != checkpoint.number else { continue }
             let directory = self.staging.use { "\($0)/\(checkpoint.stream)" }

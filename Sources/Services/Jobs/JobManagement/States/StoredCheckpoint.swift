@@ -14,6 +14,13 @@ package struct StoredCheckpoint: Codable, Sendable {
 }
 
 extension JobsClient {
+    /// Asks a job's manager to delay the early checkpoints that would replace the next one while it is being read.
+    package func holdCheckpoints(of job: JobCatalog.Job, milliseconds: UInt32) {
+        guard let manager = job.manager, !job.state.isTerminal else { return }
+        let request = NodeRequest.hold(job: job.id, interval: milliseconds).bytes
+        self.node.post { $0.ask(request, of: manager, .jobs, milliseconds: 1_000) { _ in } }
+    }
+
     /// Reads a checkpoint from the nodes that store it, or returns nil if no responding node still has it.
     ///
     /// This method blocks the calling thread.

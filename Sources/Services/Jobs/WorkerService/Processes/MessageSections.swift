@@ -13,8 +13,9 @@ package struct MessageSections {
         static let failure = Self(name: "failure")
         static let retry = Self(name: "retry")
         static let warning = Self(name: "warning")
+        static let frontier = Self(name: "frontier")
         static let notices = Self(name: "notices", isRequired: true)
-        static let known: Set<Self> = [.failure, .retry, .warning, .notices]
+        static let known: Set<Self> = [.failure, .retry, .warning, .frontier, .notices]
     }
 
     /// The first byte of a message with sections, which is not the tag of any message.

@@ -11,6 +11,8 @@ extension WorkerMessage {
         switch self {
         case .notice(.retrying(let reason)): (body, fields) = (.note(reason), [.retry: []])
         case .notice(.warning(let warning)): (body, fields) = (.note(warning.line), [.warning: []])
+        case .stream(.snapshot(let snapshot)) where snapshot.frontier != InputFrontier():
+            fields = [.frontier: [snapshot.frontier.unreadTime, snapshot.frontier.age].map { String($0) }]
         default:
             guard let failure else { return [self.bytes] }
             fields = [.failure: [failure.fault.rawValue, String(failure.isOutage)]]
@@ -24,6 +26,12 @@ extension WorkerMessage {
         if let fields = sections[.failure], fields.count == 2 {
             self.failure?.fault = JobFault(name: fields[0])
             self.failure?.isOutage = Bool(fields[1]) == true
+        } else if case .stream(.snapshot(var snapshot)) = self, let fields = sections[.frontier] {
+            guard fields.count == 2, let time = Int64(fields[0]), let age = Int64(fields[1]), age >= 0 else {
+                throw .invalid("the frontier of a snapshot", offset: 0)
+            }
+            snapshot.frontier = InputFrontier(unreadTime: time, age: age)
+            self = .stream(.snapshot(snapshot))
         } else if case .note(let reason) = self, sections[.retry] != nil {
             self = .notice(.retrying(reason))
         } else if case .note(let line) = self, sections[.warning] != nil, let warning = HealthWarning(parsing: line) {

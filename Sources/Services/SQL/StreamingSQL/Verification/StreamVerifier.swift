@@ -64,15 +64,15 @@ package final class StreamVerifier: StreamBackend {
     let fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])?
     let options: QueryOptions
 
-    /// Asks the cluster to keep the next checkpoint of a stream for a whole interval.
-    private let hold: @Sendable (String) -> Void
+    /// Asks the cluster to keep the next checkpoint of the job for a whole interval.
+    private let hold: @Sendable () -> Void
     let results = Mutex<[Report]>([])
 
     /// Creates a verifier for the checkpoints in a state directory or a savepoint.
     package init(directory: String, options: QueryOptions) {
         self.newestCheckpoint = { name throws(QueryError) in try Self.checkpoint(of: name, in: directory) }
         self.fetchBlob = nil
-        self.hold = { _ in }
+        self.hold = {}
         self.options = options
     }
 
@@ -80,7 +80,7 @@ package final class StreamVerifier: StreamBackend {
     package init(
         options: QueryOptions,
         fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])? = nil,
-        hold: @escaping @Sendable (String) -> Void,
+        hold: @escaping @Sendable () -> Void,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
     ) {
         self.fetchBlob = fetchBlob
@@ -127,7 +127,7 @@ package final class StreamVerifier: StreamBackend {
                 if hasAdvanced, let store = checkpoint.store {
                     store.requestHold()
                 } else if hasAdvanced {
-                    self.hold(draft.name)
+                    self.hold()
                 }
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
                 continue

@@ -69,8 +69,19 @@ extension StreamRunner {
     /// Writes the restored kept output of the sinks that are no longer exactly-once, and refuses to lose any other.
     func releaseKeptOutput() throws(ConnectorError) {
         guard let state = self.recovery.start.state else { return }
-        for kept in self.keeper.kept where !self.deliveries.all.contains(where: { $0.sink.rawValue == kept.sink }) {
-            guard let sink = self.deliveries.directMessageSink(named: kept.sink) else { continue }
+        let claimed = self.deliveries.all.filter { $0.order != nil }.map(\.sink.rawValue)
+        for kept in self.keeper.kept where !claimed.contains(kept.sink) {
+            guard let sink = self.deliveries.directMessageSink(named: kept.sink) else {
+                try self.job.options.recovery(
+                    from: state.manifest.number,
+                    .removedWithKeptOutput(name: kept.sink),
+                    recorded: nil
+                )
+                self.job.options.warn(
+                    "--allow-drop discards \(kept.count) records that were kept for the sink \(kept.sink)"
+                )
+                continue
+            }
             try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 let wakeup = Wakeup()
                 let writer = try sink.makeStreamWriter(subtask: 0, content: .json) { wakeup.signal() }

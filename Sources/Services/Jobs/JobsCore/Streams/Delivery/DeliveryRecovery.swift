@@ -9,6 +9,8 @@ package enum DeliveryRecovery: Hashable, Sendable {
         ///
         /// That record is unreliable after a stop on a cluster, because the copies of a checkpoint precede its delivery.
         case removed(name: String, isRecordReliable: Bool)
+        /// The program no longer has a sink for which the checkpoint keeps output.
+        case removedWithKeptOutput(name: String)
     }
 
     /// What the user has accepted.
@@ -25,6 +27,7 @@ package enum DeliveryRecovery: Hashable, Sendable {
         /// The stream has recorded a delivery of which the sink has no marker.
         case markerMissing(checkpoint: Int64)
         case pendingOutput(sink: String)
+        case keptOutput(sink: String)
     }
 
     case nothing
@@ -48,6 +51,7 @@ package enum DeliveryRecovery: Hashable, Sendable {
         _ consent: Consent = .init()
     ) {
         switch sink {
+        case .removedWithKeptOutput(let name): self = consent.loss ? .abandon : .refuse(.keptOutput(sink: name))
         case .removed where !hasOutput || recorded ?? 0 >= number: self = .nothing
         case .removed(let name, let isRecordReliable):
             self = isRecordReliable && !consent.loss ? .refuse(.pendingOutput(sink: name)) : .abandon
@@ -80,6 +84,9 @@ extension DeliveryRecovery.Refusal {
             "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
                 + "the offsets of idle groups, the table was dropped and created again, or this is a different "
                 + "cluster or store, or a restored database; pass --allow-duplicates to continue without it"
+        case .keptOutput(let sink):
+            "cannot resume: checkpoint \(number) keeps output for the sink \(sink), which has been removed or changed; run "
+                + "the earlier program until it has caught up\(isOnCluster ? "" : ", or pass --allow-drop to discard it")"
         case .pendingOutput(let sink):
             "cannot resume: checkpoint \(number) has output for the sink \(sink), which has been removed or changed; run "
                 + "the earlier program once to deliver it, or "

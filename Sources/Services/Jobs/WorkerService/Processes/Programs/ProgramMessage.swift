@@ -70,10 +70,12 @@ package enum ProgramCommand: Hashable, Sendable {
     ///
     /// This command precedes `run`, and is sent only if all nodes support it.
     case batchCapacity(workerCount: Int, machineCount: Int)
+    /// The least interval between early checkpoints in milliseconds; it requires ``JobCatalog/sectionsVersion``.
+    case pace(UInt32)
 
     private enum Tag: UInt8 {
         case run = 1
-        case stored, stop, alive, workerEnded, trace, stream, catchUp, placed, batchCapacity
+        case stored, stop, alive, workerEnded, trace, stream, catchUp, placed, batchCapacity, pace
     }
 
     package var bytes: [UInt8] {
@@ -103,6 +105,9 @@ package enum ProgramCommand: Hashable, Sendable {
             writer.write(Tag.batchCapacity.rawValue)
             writer.write(Int64(workerCount))
             writer.write(Int64(machineCount))
+        case .pace(let interval):
+            writer.write(Tag.pace.rawValue)
+            writer.write(interval)
         case .stop: writer.write(Tag.stop.rawValue)
         case .alive: writer.write(Tag.alive.rawValue)
         case .workerEnded(let number, let how):
@@ -128,6 +133,7 @@ package enum ProgramCommand: Hashable, Sendable {
                 workerCount: try reader.readCount(limit: limit),
                 machineCount: try reader.readCount(limit: limit)
             )
+        case .pace: self = .pace(try reader.read())
         case .stop: self = .stop
         case .alive: self = .alive
         case .workerEnded: self = .workerEnded(try reader.read(), how: try reader.readText())
