@@ -83,6 +83,20 @@ struct NodeExperiments {
             self.life.pipeline.missingOutput(upTo: burst)
                 ?? self.life.hosts.processes("worker").first { $0.machine === machine }.map { "\($0) runs" }
         }
+        if !restarts, self.world.plan.shape != .views {
+            self.world.pause(5_000)
+            let workers = self.life.hosts.processes("worker")
+            for node in self.life.hosts.processes("node") where node.machine === machine {
+                self.world.kernel.terminate(node)
+            }
+            self.life.hosts.holding([machine]) { self.world.pause(10_000) }
+            if !workers.allSatisfy(\.isRunning) {
+                self.world.violate(
+                    "the stop of a drained node restarts no stream",
+                    (self.cluster.jobs ?? []).map(\.restarts).json
+                )
+            }
+        }
         command("--undrain")
     }
 

@@ -77,6 +77,13 @@ extension ClusterNode {
         )
     }
 
+    /// Asks another voter to lead a group, if this node leads it.
+    package func transferLeadership(of group: String, to target: ReplicaID) {
+        guard let host = self.hosts[group] else { return }
+        self.perform(host.step(.transferLeadership(to: target)), of: host)
+        self.flushLinks()
+    }
+
     /// The time in milliseconds for which a group may be leaderless before a node suspends its work for that group.
     ///
     /// This is longer than an election takes. A voter that cannot reach a majority stops earlier, before the other

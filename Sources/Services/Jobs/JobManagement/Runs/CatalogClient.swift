@@ -68,7 +68,7 @@ package struct CatalogClient {
             let reason =
                 isOwn
                 ? "node \(manager.node), which manages it, lost contact with the cluster's leader"
-                : Self.reason(ofTakingOver: known.manager, by: manager)
+                : Self.reason(ofTakingOver: known.manager, by: manager, drained: workers.monitor.fitness.drained)
             self.note(.move, because: reason, on: manager, epoch)
         }
         if job.runCount == 0 { workers.monitor.checkDisks() }
@@ -96,9 +96,10 @@ package struct CatalogClient {
         _ = self.command(.end(self.job, epoch: epoch, ending.state, detail: ending.detail), whileWanted: isWanted)
     }
 
-    private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID) -> String {
+    private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID, drained: Set<UInt32>) -> String {
         if last == JobCatalog.resumed { return "its replacement job did not start" }
         guard let last, last != JobCatalog.noManager else { return "the node that managed it was stopped" }
+        if last.node != manager.node, drained.contains(last.node) { return NodeFault.drained(last).description }
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }
 

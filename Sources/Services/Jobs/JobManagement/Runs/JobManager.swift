@@ -185,6 +185,7 @@ package final class JobManager: NodeService {
             self.workers.resendCommands()
             self.requests.files.dropOldLists()
             self.askManagers()
+            self.resignIfDrained()
             if self.state.withLock({ $0.scheduler.awaitsMemory }) { self.askForMemory() }
             let runs = self.state.withLock { $0.runs }
             self.places.note(runs)
@@ -336,11 +337,23 @@ package final class JobManager: NodeService {
         }
     }
 
+    private func resignIfDrained() {
+        let faulty = self.workers.monitor.fitness.watched.flatMap(\.nodes)
+        guard let target = self.state.withLock({ $0.scheduler.successors }).first(where: { !faulty.contains($0) })
+        else { return }
+        self.node.post { $0.transferLeadership(of: JobCatalog.group, to: target) }
+    }
+
     // MARK: Node service
 
     package func changed(_ group: GroupView) {
         guard let catalog = group.state as? JobCatalog else { return }
-        let ownership = JobOwnership(of: self.workers.id, isLeader: group.isLeader, managers: group.voters)
+        let ownership = JobOwnership(
+            of: self.workers.id,
+            isLeader: group.isLeader,
+            managers: group.voters,
+            drained: catalog.drained
+        )
         self.workers.monitor.follow(catalog, isLeader: group.isLeader)
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
         self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))

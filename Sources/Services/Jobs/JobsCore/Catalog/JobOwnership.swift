@@ -11,7 +11,10 @@ package struct JobOwnership: Hashable, Sendable {
     /// The nodes that are up and replicate the log.
     private let managers: [ReplicaID]
 
-    package init(of node: ReplicaID, isLeader: Bool, managers: [ReplicaID]) {
+    private let drained: Set<UInt32>
+
+    package init(of node: ReplicaID, isLeader: Bool, managers: [ReplicaID], drained: Set<UInt32> = []) {
+        self.drained = drained
         self.node = node
         self.isLeader = isLeader
         self.managers = managers
@@ -27,7 +30,17 @@ package struct JobOwnership: Hashable, Sendable {
             return self.isLeader && (job.state == .submitted || watch.isStill(job, at: now))
         }
         guard self.managers.contains(manager) else { return self.isLeader }
-        return manager == self.node || self.isLeader && watch.isSilent(job, at: now)
+        // Only a stream can leave a drained manager without losing its work.
+        let isLeaving =
+            self.drained.contains(manager.node) && !self.drained.contains(self.node.node)
+            && !job.checkpoints.isEmpty && job.handover == nil && !job.isCancelRequested
+        return manager == self.node || self.isLeader && (isLeaving || watch.isSilent(job, at: now))
+    }
+
+    /// The nodes that should lead instead of this one, because it is drained and the leader manages new jobs.
+    package var successors: [ReplicaID] {
+        self.isLeader && self.drained.contains(self.node.node)
+            ? self.managers.filter { !self.drained.contains($0.node) } : []
     }
 
     /// Returns the other nodes that manage the given jobs.

@@ -101,6 +101,8 @@ package struct JobScheduler: Sendable {
     /// The catalog if this node is the leader, otherwise nil.
     package var ledCatalog: JobCatalog? { self.known.flatMap { $0.ownership.isLeader ? $0.catalog : nil } }
 
+    package var successors: [ReplicaID] { self.known?.ownership.successors ?? [] }
+
     package var catalog: JobCatalog? { self.known?.catalog }
 
     /// The jobs whose programs have not been analysed yet.
