@@ -132,6 +132,23 @@ import Testing
         #expect(member.heartbeats.phi(of: target) > 8)
     }
 
+    @Test func `longer timeouts delay the detection of a failure by their factor`() {
+        var configuration = GossipConfiguration()
+        configuration.lengthenTimeouts(by: 4)
+        var world = GossipWorld(count: 3, seed: 1, configuration: configuration)
+        world.run(until: 20_000)
+        for index in 0..<3 { world.step(index, .monitor(Self.voters)) }
+        world.run(until: 30_000)
+
+        world.crash(2)
+        world.run(until: 35_000)
+        let early = Self.accusers(of: 2, in: world)
+        world.run(until: 30_000 + 4 * Self.detectionLimit)
+
+        #expect(early.isEmpty)
+        #expect(Self.accusers(of: 2, in: world) == [0, 1])
+    }
+
     @Test func `irregular heartbeats make the detector wait longer`() {
         var world = Self.world(seed: 1)
         for _ in 0..<30 {

@@ -202,6 +202,20 @@ import Testing
         #expect(sent.first?.updates.first?.status == .unreachable)
     }
 
+    @Test(arguments: [true, false])
+    func `a report that a member is unreachable is believed only if the member does not refute it`(refutes: Bool) {
+        var member = Self.member(knowing: 2)
+        let report = MemberRecord(id: Self.node(2), status: .unreachable, accuser: Self.node(1))
+        let reply = Self.message(.acknowledgement(sequence: 0), from: 2, [MemberRecord(id: report.id, refutation: 1)])
+
+        let effects = member.step(.received(Self.message(.sync(isReply: true), from: 1, [report])))
+        if refutes { _ = member.step(.received(reply)) }
+        _ = member.step(.tick(now: 800))
+
+        #expect(effects.count == 1 && Self.sent(effects).first?.updates == [report])
+        #expect(member.members.last?.status == (refutes ? .alive : .unreachable))
+    }
+
     /// Lifeguard, the buddy system.
     @Test func `a suspected member learns of the suspicion from the next message sent to it`() {
         var member = Self.member(knowing: 2)

@@ -64,4 +64,15 @@ package struct GossipConfiguration: Hashable, Sendable {
     package var membersLimit = 4_096
 
     package init() {}
+
+    /// The part of the time to detect a monitored member's failure that follows the tolerated pause.
+    private static let accrualTime: Int64 = 700
+
+    /// Multiplies the time that it takes to detect a failure.
+    package mutating func lengthenTimeouts(by factor: Int64) {
+        self.probeInterval *= factor
+        self.probeTimeout *= factor
+        self.acknowledgementTimeout *= factor
+        self.toleratedPause = (self.toleratedPause + Self.accrualTime) * factor - Self.accrualTime
+    }
 }

@@ -48,6 +48,23 @@ extension GossipMember {
         self.send(.ping(sequence: Self.heartbeatSequence), to: node, updates: accusations)
     }
 
+    /// Lets a member refute a report that it is unreachable, because the accuser may itself have been partitioned.
+    mutating func challenge(_ record: MemberRecord) {
+        guard let peer = self.peers[record.id], record.overrides(peer.record),
+            record.overrides(peer.challenge?.record ?? peer.record)
+        else { return }
+        self.peers[record.id]?.challenge = (record, self.now + self.configuration.probeInterval)
+        self.ping(record.id, about: [record])
+    }
+
+    mutating func expireChallenges() {
+        let expired = self.peers.values.filter { $0.challenge?.deadline ?? .max <= self.now }
+        for peer in expired.sorted(by: { $0.record.id < $1.record.id }) {
+            self.peers[peer.record.id]?.challenge = nil
+            if let record = peer.challenge?.record, record.overrides(peer.record) { self.set(record) }
+        }
+    }
+
     mutating func acknowledge(heartbeat: GossipMessage) {
         let updates = heartbeat.updates.isEmpty ? [] : [self.ownRecord]
         self.send(.acknowledgement(sequence: Self.heartbeatSequence), to: heartbeat.sender, updates: updates)

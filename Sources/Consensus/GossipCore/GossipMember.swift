@@ -44,6 +44,9 @@ package struct GossipMember: Sendable {
     struct Peer: Sendable {
         var record: MemberRecord
         var suspicion: Suspicion?
+
+        /// Another member's report that this one is unreachable, and the time until which it can be refuted.
+        var challenge: (record: MemberRecord, deadline: Int64)?
     }
 
     struct Probe: Sendable {
@@ -154,6 +157,7 @@ package struct GossipMember: Sendable {
     private mutating func tick(_ now: Int64) {
         self.heartbeats.advance(by: max(0, now - self.now))
         self.now = max(self.now, now)
+        self.expireChallenges()
         self.expireSuspicions()
         self.expireRelays()
         self.advanceProbe()
@@ -283,10 +287,10 @@ package struct GossipMember: Sendable {
     }
 
     /// Stores and disseminates a member record, and starts or cancels the suspicion timer.
-    private mutating func set(_ record: MemberRecord) {
+    mutating func set(_ record: MemberRecord) {
         let before = self.peers[record.id]
         guard before != nil || self.peers.count < self.configuration.membersLimit else { return }
-        var peer = Peer(record: record)
+        var peer = Peer(record: record, challenge: before?.challenge)
         if record.status == .suspect {
             peer.suspicion = Suspicion(
                 by: record.accuser ?? self.id,
@@ -323,6 +327,7 @@ package struct GossipMember: Sendable {
                 if record.overrides(known) { self.ping(record.id, about: [record]) }
                 return
             }
+            if record.status == .unreachable, known.status != .unreachable { return self.challenge(record) }
         }
         if record.overrides(known) {
             self.set(record)
