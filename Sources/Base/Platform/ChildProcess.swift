@@ -220,8 +220,8 @@ package enum ProcessRank {
     /// not permitted. Call it before starting any threads.
     package static func takePriorityOfParent() { if self.isReal { _ = weir_take_priority_of_parent() } }
 
-    /// Sets the nice value of the calling thread, which later threads inherit.
-    package static func lowerPriority(to nice: Int32) { if self.isReal { _ = weir_yield_to_other_threads(nice) } }
+    /// Makes the calling thread nicer than the main thread is now; later threads inherit the value.
+    package static func lowerPriority(by nice: Int32) { if self.isReal { _ = weir_yield_to_other_threads(nice) } }
 
     /// Redirects standard output to standard error.
     package static func sendOutputToErrors() { if self.isReal { _ = dup2(STDERR_FILENO, STDOUT_FILENO) } }

@@ -151,7 +151,7 @@ private final class ThreadStart: Sendable {
     private let gate: StartGate
     private let body: @Sendable () -> Void
 
-    /// The nice value of a low-priority thread.
+    /// The nice value of a low-priority thread, relative to the main thread.
     ///
     /// Such a thread gets about a quarter of the CPU time when it shares a processor with a busy thread.
     private static let lowPriorityNice: Int32 = 5

@@ -39,13 +39,13 @@ package struct ThreadProcessorClock: MonotonicClock {
     }
 }
 
-/// The operating system's wall clock.
+/// The operating system's wall clock, or the ``ClusterClock`` in a worker whose machine is behind it.
 package struct SystemWallClock: WallClock {
     package init() {}
 
     package var millisecondsSince1970: Int64 {
         let time = readClock(CLOCK_REALTIME)
-        return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
+        return ClusterClock.corrected(Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000, to: .agreed)
     }
 }
 

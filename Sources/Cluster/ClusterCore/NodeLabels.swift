@@ -66,6 +66,9 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
 
     package var isEmpty: Bool { self.values.isEmpty }
 
+    /// The group of nodes that may fail together with this one.
+    package var zone: String? { self.values["zone"] }
+
     /// The labels as `NAME=VALUE` strings, sorted by name.
     package var texts: [String] { self.values.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" } }
 

@@ -65,7 +65,7 @@ package struct ClusterConfiguration: Sendable {
     package var view = ViewKeeper.Configuration()
 
     /// The timeout in milliseconds for a call to find a leader and receive a reply.
-    package var callTimeout: Int64 = 5_000
+    package var callTimeout: Int64 = FailureTimeouts.scaled(5_000)
 
     /// The maximum number of pending calls.
     ///
@@ -77,6 +77,8 @@ package struct ClusterConfiguration: Sendable {
 
     package init(directory: String) {
         self.directory = directory
+        self.gossip.lengthenTimeouts(by: Int64(FailureTimeouts.scale))
+        self.raft.electionTimeout = FailureTimeouts.scaled(self.raft.electionTimeout)
     }
 
     /// Returns the configuration of a standalone node, which accepts no connections and becomes leader as soon as it

@@ -6,6 +6,7 @@ import Environment
 import EventLoops
 import Glibc
 import GossipCore
+import Locks
 import NIOCore
 import NIOPosix
 import Platform
@@ -64,7 +65,7 @@ extension ClusterNode {
     /// dead machine.
     private static let linkOptions = TCPOptions(
         connectSeconds: 1,
-        silenceSeconds: 5,
+        silenceSeconds: 5 * FailureTimeouts.scale,
         waterMarks: (8 << 20)...(32 << 20)
     )
 
@@ -174,6 +175,7 @@ extension ClusterNode {
         case .gossip(let encoded):
             try self.take(encoded, from: sender)
             self.clocks.note(message.timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
+            self.clusterTime.note(message.timestamp, of: sender, at: SystemMonotonicClock().milliseconds)
         case .call(let call): self.take(call, from: sender)
         case .reply(let reply): self.take(reply, from: sender)
         // These tasks bridge from the event loop to async code.
@@ -188,12 +190,20 @@ extension ClusterNode {
         }
     }
 
+    /// A description of the clocks that differ from that of the cluster, or nil if there are none.
+    package nonisolated var clockProblem: String? { self.wrongClocks.withLock { $0 } }
+
     func compareClocks() {
+        let (now, wall) = (SystemMonotonicClock().milliseconds, self.configuration.clock.millisecondsSince1970)
+        if let verdict = self.clusterTime.tick(now: now, wall: wall, own: self.id) {
+            ClusterClock.publish([.agreed: verdict.agreedOrigin, .latest: verdict.latestOrigin])
+            self.wrongClocks.withLock { $0 = verdict.problem }
+        }
         for (node, lead) in self.clocks.tick(now: self.now) {
             self.log(
                 "warning: the clock of node \(node) is \(Quantity.duration(.milliseconds(abs(lead)))) "
-                    + "\(lead > 0 ? "ahead of" : "behind") this node's clock; this affects (now) and log timestamps, "
-                    + "but not timers or leases; synchronise the clocks"
+                    + "\(lead > 0 ? "ahead of" : "behind") this node's clock; this affects (now), log timestamps "
+                    + "and the times that streams assign, but not timers or leases; synchronise the clocks"
             )
         }
     }
@@ -245,7 +255,7 @@ final class InboundConnection: ChannelInboundHandler {
 
     /// The timer that closes the connection if the peer stays silent, or if a joining node keeps it open too long.
     private var deadline: Scheduled<Void>?
-    private static let silenceLimit = TimeAmount.seconds(10)
+    private static let silenceLimit = TimeAmount.milliseconds(FailureTimeouts.scaled(10_000))
     private static let replyTimeout = TimeAmount.seconds(60)
     private var hasAskedToJoin = false
 

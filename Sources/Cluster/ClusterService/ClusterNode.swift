@@ -5,6 +5,7 @@ import Credentials
 import Environment
 import EventLoops
 import GossipCore
+import Locks
 import NIOCore
 import Platform
 import RaftCore
@@ -106,6 +107,8 @@ package actor ClusterNode {
     var isFlushScheduled = false
     var requests: NodeRequestTable
     var clocks = ClockComparison()
+    var clusterTime = ClusterTime()
+    nonisolated let wrongClocks = Mutex<String?>(nil)
 
     private(set) var ticker: Ticker?
     private var tickCount = 0

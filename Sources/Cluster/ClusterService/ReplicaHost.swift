@@ -116,7 +116,7 @@ final class ReplicaHost {
     /// Applies the group's configured election timeout and heartbeat interval.
     func use(_ times: GroupTimes) {
         var configuration = self.configuration
-        configuration.electionTimeout = Int64(times.electionTimeout)
+        configuration.electionTimeout = FailureTimeouts.scaled(Int64(times.electionTimeout))
         configuration.heartbeatInterval = Int64(times.heartbeatInterval)
         guard configuration != self.configuration else { return }
         self.configuration = configuration
@@ -164,7 +164,7 @@ final class ReplicaHost {
                 id: self.id,
                 recovered: state,
                 configuration: self.configuration,
-                silenceGrace: Self.silenceGrace,
+                silenceGrace: FailureTimeouts.scaled(Self.silenceGrace),
                 seed: self.seed
             )
             return [.opened, .changed]

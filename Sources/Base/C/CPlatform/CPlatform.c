@@ -82,7 +82,8 @@ int weir_name_current_thread(const char *name) {
 }
 
 int weir_yield_to_other_threads(int nice) {
-    return setpriority(PRIO_PROCESS, (id_t)gettid(), nice) == 0 ? 0 : errno;
+    int base = getpriority(PRIO_PROCESS, (id_t)getpid());
+    return setpriority(PRIO_PROCESS, (id_t)gettid(), base + nice) == 0 ? 0 : errno;
 }
 
 int weir_take_priority_of_parent(void) {

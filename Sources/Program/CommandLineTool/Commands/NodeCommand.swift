@@ -160,6 +160,15 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
+            "The factor by which all failure timeouts are lengthened, for busy machines or slow networks. Use the same "
+                + "value on all nodes.",
+            valueName: "n"
+        )
+    )
+    var timeoutScale = 1
+
+    @Option(
+        help: ArgumentHelp(
             "The hosts that programs may call over HTTP, such as api.example.com:443,*.example.org,10.0.0.0/8. "
                 + "Repeatable. (default: none)",
             valueName: "hosts"
@@ -183,9 +192,9 @@ struct NodeCommand: ToolCommand {
     /// Whether other nodes must present a certificate to connect to this node.
     private var isSecured: Bool {
         let store = CredentialsStore(dataDirectory: self.data)
-        // The node reports invalid credentials when it starts.
-        let credentials = try? store.load(at: SystemWallClock().millisecondsSince1970)
-        return self.token != nil || self.formation.clusterSecret != nil || credentials != nil
+        guard self.token == nil, self.formation.clusterSecret == nil else { return true }
+        // A node with invalid credentials reports what is wrong with them, and does not start.
+        do { return try store.load(at: SystemWallClock().millisecondsSince1970) != nil } catch { return true }
     }
 
     func validate() throws {
@@ -217,6 +226,10 @@ struct NodeCommand: ToolCommand {
         }
         guard (1...Self.slotsLimit).contains(self.slots) else {
             throw ValidationError("cannot use --slots \(self.slots): it must be from 1 to \(Self.slotsLimit)")
+        }
+        guard FailureTimeouts.scaleRange.contains(self.timeoutScale) else {
+            let limit = FailureTimeouts.scaleRange.upperBound
+            throw ValidationError("cannot use --timeout-scale \(self.timeoutScale): it must be from 1 to \(limit)")
         }
         if let memory, memory < Self.memoryMinimum || self.sqlMemory ?? 0 > memory {
             throw ValidationError(
@@ -260,6 +273,7 @@ struct NodeCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         GuardedPaths.add(self.guardedPaths)
+        FailureTimeouts.setScale(self.timeoutScale)
         AvailableMemory.setBudget(self.memory)
         ConnectorCatalog.protectCredentials(lending: self.lendS3Credentials)
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))

@@ -61,6 +61,9 @@ struct WorkerCommand: ToolCommand {
     @Flag(help: "Write checkpoints that the previous release can read.")
     var mixedCluster = false
 
+    /// The nice value relative to the worker's node, whose heartbeats must not wait for busy workers.
+    private static let nice: Int32 = 5
+
     func validate() throws {
         guard self.place >= 0, self.incarnation >= 1 else {
             throw ValidationError("--place must be at least 0, and --life at least 1")
@@ -83,6 +86,10 @@ struct WorkerCommand: ToolCommand {
         guard let token = self.token ?? Self.inheritedToken else { return .refused }
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
+        if self.credentials != nil {
+            ProcessRank.lowerPriority(by: Self.nice)
+            FailureTimeouts.isLeased = true
+        }
         if self.mixedCluster { CheckpointFormats.restrict() }
         if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }
         let security: NodeTLS?

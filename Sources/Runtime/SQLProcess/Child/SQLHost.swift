@@ -52,7 +52,7 @@ package final class SQLHost: Sendable {
     {
         let socket = try ParentSocket.connect(service: ProcessEnvironment.value(self.socketVariable) ?? "sql")
         ProcessRank.preferForOutOfMemoryKill()
-        ProcessRank.lowerPriority(to: self.nice)
+        ProcessRank.lowerPriority(by: self.nice)
         let link = ProcessLink()
         var host: SQLHost?
         link.run(on: socket) { topic, body, respond in

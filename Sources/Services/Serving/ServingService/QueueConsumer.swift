@@ -46,7 +46,7 @@ final class QueueConsumer: DataFollower {
     /// The lease duration.
     ///
     /// If a node is lost, its items are redelivered to other nodes when their leases expire.
-    private static let leaseMilliseconds: Int64 = 6_000
+    private static let leaseMilliseconds = FailureTimeouts.scaled(6_000)
     private static let renewalMilliseconds: Int64 = 1_000
 
     /// The delay before an item is retried, which doubles from `first` up to `longest`.

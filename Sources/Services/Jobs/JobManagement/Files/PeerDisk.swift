@@ -2,6 +2,7 @@ internal import ClusterService
 internal import CoreTypes
 internal import Environment
 internal import JobsCore
+internal import Platform
 
 /// Read-only access to the stream state on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
@@ -12,7 +13,7 @@ struct PeerDisk: ReadOnlyDisk {
     let send: @Sendable (_ requests: [[UInt8]], _ milliseconds: Int64) -> [Result<[UInt8], ClusterError>]
 
     /// The timeout of a request in milliseconds.
-    private static let timeout: Int64 = 5_000
+    private static let timeout = FailureTimeouts.scaled(5_000)
     private static let tries = 3
 
     /// The size below which a file is fetched with one request, as are most files of a small checkpoint.

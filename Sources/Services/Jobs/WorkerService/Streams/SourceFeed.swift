@@ -85,7 +85,7 @@ final class SourceFeed {
     ///
     /// Records with later timestamps do not advance event time.
     private func setHorizon() {
-        let now = SystemWallClock().millisecondsSince1970
+        let now = ClusterClock.latestMilliseconds
         self.stage.clock.horizon = now + (self.futureLimit ?? Self.replayLeadMilliseconds)
         guard self.futureLimit == nil, !self.isBounded else { return }
         let lead = max(self.stage.clock.bound / 2, Self.liveLeadMilliseconds)
