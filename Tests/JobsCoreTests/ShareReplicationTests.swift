@@ -7,10 +7,15 @@ import Testing
     private static func nodes(_ numbers: Int...) -> [ReplicaID] { numbers.map { ReplicaID(node: .init($0)) } }
 
     /// Publishes a checkpoint with shares on nodes 1 and 3, and fails the copies to the given nodes.
-    private func replicate(among nodes: [ReplicaID], failing: [ReplicaID] = []) -> (StreamCheckpoint?, HealthWarning?) {
+    private func replicate(
+        among nodes: [ReplicaID],
+        failing: [ReplicaID] = [],
+        zones: [String] = []
+    ) -> (StreamCheckpoint?, HealthWarning?) {
         var replicator = CheckpointReplicator([], StreamSupervisor.Configuration())
         _ = replicator.present(Self.nodes(1, 2, 3, 4, 5))
         _ = replicator.present(nodes)
+        replicator.zones = Dictionary(uniqueKeysWithValues: zip(nodes, zones))
         var checkpoint = StreamCheckpoint(job: 1, stream: "s", number: 1, digest: 0)
         checkpoint.shares = Self.nodes(1, 3).map { CheckpointShare(digest: 0, writer: $0, holders: [$0]) }
         var effects = replicator.publish(checkpoint, on: nodes[0], now: 0).effects
@@ -34,6 +39,13 @@ import Testing
 
         #expect(checkpoint?.shares.map(\.holders) == [Self.nodes(1, 2, 3), Self.nodes(3, 4, 5)])
         #expect(warning == nil)
+    }
+
+    @Test func `the copies of the manifest and of each share are spread over the zones`() {
+        let (checkpoint, _) = self.replicate(among: Self.nodes(1, 2, 3, 4, 5), zones: ["a", "a", "b", "b", "c"])
+
+        #expect(checkpoint?.holders == Self.nodes(1, 3, 5))
+        #expect(checkpoint?.shares.map(\.holders) == [Self.nodes(1, 3, 5), Self.nodes(3, 5, 1)])
     }
 
     @Test func `a failed copy is a warning that names its cause`() {

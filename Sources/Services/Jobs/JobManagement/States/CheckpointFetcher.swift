@@ -37,7 +37,7 @@ struct CheckpointFetcher {
                     directory: "\(StateKeeper.folder(of: checkpoint.job))/\(checkpoint.stream)"
                 )
                 do throws(CheckpointError) {
-                    guard source.holds(checkpoint.number, digest: checkpoint.digest) else { continue }
+                    guard try source.offers(checkpoint.number, digest: checkpoint.digest) else { continue }
                     try store.adopt(checkpoint.number, from: source, gathering: self.sources(of: checkpoint))
                     return checkpoint.number
                 } catch {

@@ -199,7 +199,7 @@ final class StateKeeper: Sendable {
                 ? DiskCheckpointStore(disk: self.disk, directory: "\(self.directory)/\(source)")
                 : DiskCheckpointStore(disk: PeerDisk(node: self.node, peer: holder), directory: source)
             do throws(CheckpointError) {
-                guard other.holds(checkpoint.number, digest: checkpoint.digest) else { continue }
+                guard try other.offers(checkpoint.number, digest: checkpoint.digest) else { continue }
                 try store.adopt(checkpoint.number, from: other)
                 isHeld = true
                 // The counts record the losses of a stream, so another copy is tried if these were damaged.

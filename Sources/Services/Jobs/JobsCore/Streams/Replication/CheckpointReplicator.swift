@@ -44,8 +44,12 @@ struct CheckpointReplicator: Sendable {
     private(set) var nodes: [ReplicaID] = []
     private var knownNodeCount: Int
 
+    /// The `zone` labels; the nodes without one count as one zone.
+    var zones: [ReplicaID: String] = [:]
+
     /// The nodes to which the last checkpoint copy failed, which are now chosen last as replicas.
     private var unfitNodes: Set<ReplicaID> = []
+    private var unfitUntil: Int64 = 0
 
     /// The newest checkpoints in the log, by stream.
     private(set) var committed: [String: StreamCheckpoint]
@@ -102,6 +106,11 @@ struct CheckpointReplicator: Sendable {
 
     /// Starts copying a checkpoint whose manifest is on `node`.
     mutating func publish(_ checkpoint: StreamCheckpoint, on node: ReplicaID, now: Int64) -> Outcome {
+        // A node that stayed unfit would leave its zone without a copy after it has recovered.
+        if !self.zones.isEmpty, now >= self.unfitUntil {
+            self.unfitNodes = []
+            self.unfitUntil = now + self.configuration.returnInterval
+        }
         let (stream, last) = (checkpoint.stream, self.committed[checkpoint.stream])
         var checkpoint = checkpoint
         checkpoint.holders = [node]
@@ -148,12 +157,21 @@ struct CheckpointReplicator: Sendable {
         return .share(command)
     }
 
-    /// Returns the nodes to copy files to, preferring those that already have most of them.
+    /// Returns the nodes to copy files to.
+    ///
+    /// Among the fit nodes, it prefers those in the zones with the fewest copies, and then those that have most files.
     private func peers(of node: ReplicaID, preferring known: [ReplicaID]) -> [ReplicaID] {
         let others = self.nodes.filter { $0 > node } + self.nodes.filter { $0 < node }
-        let inOrder = others.filter(known.contains) + others.filter { !known.contains($0) }
-        let isFit = { (node: ReplicaID) in !self.unfitNodes.contains(node) }
-        return Array((inOrder.filter(isFit) + inOrder.filter { !isFit($0) }).prefix(self.configuration.copyCount))
+        var candidates = others.filter(known.contains) + others.filter { !known.contains($0) }
+        var holders = [node]
+        func rank(_ peer: ReplicaID) -> (Int, Int) {
+            (self.unfitNodes.contains(peer) ? 1 : 0, holders.count { self.zones[$0] == self.zones[peer] })
+        }
+        while holders.count <= self.configuration.copyCount, let best = candidates.min(by: { rank($0) < rank($1) }) {
+            holders.append(best)
+            candidates.removeAll { $0 == best }
+        }
+        return Array(holders.dropFirst())
     }
 
     mutating func copied(_ order: UInt64, _ problem: String?) -> Outcome {
