@@ -564,7 +564,7 @@ let connectors: [Target] =
     + connector(
         "kafka",
         "KafkaConnector",
-        ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "Platform", "RegularExpressions", "TableKit"],
         testKit: ["KafkaTestKit", "SeedKit"]
     )
 

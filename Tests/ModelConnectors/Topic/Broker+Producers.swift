@@ -44,6 +44,13 @@ extension Broker {
         self.fence(Session(id: id, epoch: UInt64(producer.epochs.count)))
     }
 
+    /// Fences the transactional producers, as the delayed requests of their predecessors would.
+    package mutating func fenceLate() {
+        for (id, producer) in self.producers.sorted(by: { $0.key < $1.key }) where id.hasPrefix("weir-") {
+            self.fence(Session(id: id, epoch: UInt64(producer.epochs.count)))
+        }
+    }
+
     mutating func fence(_ session: Session) {
         let epochs = self.producers[session.id]?.epochs ?? []
         guard !epochs.contains(session.epoch) else { return }

@@ -14,8 +14,9 @@ final class TopicDelivery: CapableDelivery {
     private var marker: Broker.Marker?
     private var hasOpened = false
 
-    /// The error that ended this delivery, which never reclaims an identity that it has lost.
+    /// The error that ended this delivery, which does not reclaim a lost identity by itself.
     private var permanentError: ConnectorError?
+    private var isFenced = false
     private var partitions: WriterPartitions?
     private var turn = 0
 
@@ -23,7 +24,15 @@ final class TopicDelivery: CapableDelivery {
         (self.sink, self.identity, self.client) = (sink, identity, BrokerClient(sink.server))
     }
 
-    var deliveryCapabilities: DeliveryCapabilities { .init { ($0.peek, $0.confine) = (self.peek, self.confine) } }
+    var deliveryCapabilities: DeliveryCapabilities {
+        .init { ($0.peek, $0.confine, $0.reclaim) = (self.peek, self.confine, self.reclaim) }
+    }
+
+    private func reclaim() -> Bool {
+        guard exchange(&self.isFenced, with: false) else { return false }
+        self.permanentError = nil
+        return true
+    }
 
     private func peek() throws(ConnectorError) -> Int64? { try self.readMarker()?.checkpoint }
 
@@ -117,6 +126,8 @@ final class TopicDelivery: CapableDelivery {
             }
         } catch {
             if error.retry == .never { self.permanentError = error }
+            self.isFenced =
+                self.sink.server.current.producers[session.id]?.epochs.last != session.epoch && error.retry == .never
             throw error
         }
     }

@@ -175,6 +175,22 @@ import Testing
     }
 
     @Test(arguments: [true, false])
+    func `a fenced delivery can be reclaimed unless another run has committed`(hasCommitted: Bool) throws {
+        let (first, other) = (try self.makeDelivery(), try self.makeDelivery())
+        _ = try first.deliver(1, blocks: [["a"]])
+        _ = try other.open()
+        if hasCommitted { _ = try other.deliver(2, blocks: [["other"]]) }
+        #expect(throws: ConnectorError.self) { try first.deliver(3, blocks: [["b"]]) }
+
+        let wasFenced = first.capabilities.reclaim?()
+        let outcome = try? first.deliver(3, blocks: [["b"]])
+
+        #expect(wasFenced == true)
+        #expect(outcome == (hasCommitted ? nil : .delivered))
+        #expect(try self.values().sorted() == ["a", hasCommitted ? "other" : "b"])
+    }
+
+    @Test(arguments: [true, false])
     func `a fenced delivery stays fenced after its renewal has failed`(hasMarker: Bool) throws {
         let zombie = try self.makeDelivery()
         _ = try zombie.open()

@@ -104,6 +104,11 @@ package struct DeliveryCapabilities {
     /// Returns the checkpoint of which `open` found only a part, if a delivery takes several transactions.
     package var partialCheckpoint: (() -> Int64?)?
 
+    /// Lets a delivery that has failed because it was fenced open again, and returns false after any other failure.
+    ///
+    /// The delivery must still fail if another run has committed in the meantime.
+    package var reclaim: (() -> Bool)?
+
     /// Restricts the later deliveries to the partitions of one writer, or removes that restriction.
     package var confine: ((WriterPartitions?) -> Void)?
 

@@ -26,6 +26,11 @@ enum ConsumerProperties {
     /// The memory between which a reader's prefetched messages stay.
     private static let prefetchBytesRange = (8 << 20)...(48 << 20)
 
+    /// The size of a response, which is little more than the library's minimum.
+    ///
+    /// A whole response joins the queue, where small compressed messages take thirty times their size.
+    private static let fetchBytes = 1 << 20
+
     /// The memory that librdkafka needs for a prefetched message, besides its content.
     static let messageOverheadBytes = 320
 
@@ -45,9 +50,8 @@ enum ConsumerProperties {
         var properties = self.preset
         properties["queued.max.messages.kbytes"] = String(limit / 2 / 1_024)
         properties["queued.min.messages"] = String(limit / 2 / self.messageOverheadBytes)
-        // A whole response joins the queue, where small messages take ten times their size.
         if self.sizeNames.allSatisfy({ configuration.value(of: $0) == nil }) {
-            properties["fetch.max.bytes"] = String(max(limit / 16, 1 << 20))
+            properties["fetch.max.bytes"] = String(self.fetchBytes)
         }
         if let freshness, freshness < 500 { properties["fetch.wait.max.ms"] = String(freshness / 2) }
         return properties

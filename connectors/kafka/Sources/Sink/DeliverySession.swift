@@ -174,6 +174,9 @@ struct DeliverySession: ~Copyable {
     /// A commit also waits, but a separate flush ensures that the brokers hold the whole checkpoint before its marker
     /// is sent.
     mutating func flush() throws(ConnectorError) {
+        // Unlike a poll, a flush sends the last batches without waiting for `linger.ms`.
+        _ = unsafe rd_kafka_flush(self.producer.client.handle, Self.retryMilliseconds)
+        try self.checkReports()
         while self.producer.pendingCount > 0 { try self.waitForReports() }
     }
 
@@ -296,6 +299,7 @@ struct DeliverySession: ~Copyable {
         // Report the root cause: the connection error rather than a timeout, and the reason for a purge rather than the
         // purge itself.
         let cause = notices.failure ?? (failure.kind == .unreachable ? notices.warning ?? failure : failure)
+        if cause.kind == .fenced { notices.fail(cause) }
         // Brokers report the same fencing error for a timed-out transaction as for a producer that was replaced.
         let isLate = cause.kind == .fenced && self.transactionLimit?.isOver == true
         var advice = isLate ? "\(Self.lateness), or \(FailureKind.fenced.advice)" : nil

@@ -6,7 +6,7 @@ internal import ConnectorKit
 /// The marker is the checkpoint number, stored as a consumer group's committed offset for partition 0 of the topic.
 /// Kafka commits it atomically with the records.
 ///
-/// If another run has taken over the transactional ID, this writer never reclaims it.
+/// If another run has taken over the transactional ID, this writer does not reclaim it by itself.
 ///
 /// Source: docs/decisions/0009-kafka-output-is-committed-together-with-a-checkpoint-marker.md
 final class KafkaDelivery: CapableDelivery {
@@ -27,6 +27,7 @@ final class KafkaDelivery: CapableDelivery {
 
     /// The error that ended this delivery, such as fencing; every later call fails with it.
     private var permanentError: ConnectorError?
+    private var isFenced = false
 
     /// The reduced `batch.size`, or nil if the topic has not refused a batch as too large.
     private var batchBytes: Int?
@@ -45,7 +46,15 @@ final class KafkaDelivery: CapableDelivery {
         self.configuration = configuration
     }
 
-    var deliveryCapabilities: DeliveryCapabilities { .init { ($0.peek, $0.confine) = (self.peek, self.confine) } }
+    var deliveryCapabilities: DeliveryCapabilities {
+        .init { ($0.peek, $0.confine, $0.reclaim) = (self.peek, self.confine, self.reclaim) }
+    }
+
+    private func reclaim() -> Bool {
+        guard exchange(&self.isFenced, with: false) else { return false }
+        self.permanentError = nil
+        return true
+    }
 
     private func confine(to partitions: WriterPartitions?) {
         // A producer refuses a partition that was added after it had read the topic's metadata.
@@ -190,7 +199,10 @@ final class KafkaDelivery: CapableDelivery {
                 "topic \(self.topic) has lost partitions"
             )
         }
-        if isFromKafka, error.retry == .never { self.permanentError = error }
+        if isFromKafka, error.retry == .never {
+            self.permanentError = error
+            self.isFenced = self.notices?.failure?.kind == .fenced
+        }
         return error
     }
 

@@ -20,6 +20,8 @@ enum ProducerProperties {
         // Match the Java client, so that records with the same key go to the same partition regardless of the producer.
         "partitioner": "murmur2_random",
         "queue.buffering.max.kbytes": "65536",
+        // A small request must not wait for the acknowledgement of the previous one, which can take 40 ms.
+        "socket.nagle.disable": "true",
     ]
 
     /// The required properties of an at-least-once producer.

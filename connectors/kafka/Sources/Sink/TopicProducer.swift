@@ -108,12 +108,12 @@ struct TopicProducer: ~Copyable {
         timestamp: Int64?,
         headers: OpaquePointer? = nil,
         partition: Int32 = -1,
-        now: Int64 = .max
+        now: Int64 = WallTime.now
     ) -> Acceptance {
         let time = timestamp ?? 0
         unsafe Self.fill(&self.arguments[2], key)
         unsafe Self.fill(&self.arguments[3], value)
-        unsafe self.arguments[4].u.i64 = time < 0 || time > now ? 0 : time
+        unsafe self.arguments[4].u.i64 = time <= 0 || time > now ? now : time
         // The sequence number is used to put undelivered records back in order.
         unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
         unsafe self.arguments[6].u.i32 = partition

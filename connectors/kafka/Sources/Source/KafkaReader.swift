@@ -29,6 +29,7 @@ final class KafkaReader: LogReader {
     private let monitor: LeaderMonitor
     private var report = LeaderMonitor.Report()
     private var blocked = BlockedPartitions()
+    private var publication = OffsetPublication()
     private var client: KafkaClient?
     private let notices: ClientNotices
     private var splits: [PartitionProgress] = []
@@ -226,6 +227,7 @@ final class KafkaReader: LogReader {
 
     func confirmEnds() -> Int64? {
         guard !self.splits.isEmpty else { return nil }
+        self.publishPending()
         let previous = exchange(&self.report, with: self.monitor.report).askedAt
         for split in self.splits.indices where self.isDeleted(split) { self.noteMissing(split) }
         if self.notices.warning?.kind == .unknownTopic, !self.missingSplits.isEmpty { self.notices.clearWarning() }
@@ -268,6 +270,12 @@ final class KafkaReader: LogReader {
     }
 
     func publish(_ positions: [StreamSplit]) {
+        self.publication.pending = positions
+        self.publishPending()
+    }
+
+    private func publishPending(isClosing: Bool = false) {
+        guard let positions = self.publication.take(now: .now, isClosing: isClosing) else { return }
         guard let handle = unsafe self.client?.handle, self.configuration.group != nil else { return }
         var list = TopicPartitionList(capacity: positions.count)
         for split in positions {
@@ -282,6 +290,7 @@ final class KafkaReader: LogReader {
     }
 
     func close() {
+        self.publishPending(isClosing: true)
         self.monitor.unwatch(ObjectIdentifier(self))
         self.releaseAllMessages()
         self.client?.leave(self.splits.map(\.partition))

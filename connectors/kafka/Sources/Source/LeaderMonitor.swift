@@ -46,6 +46,9 @@ final class LeaderMonitor: Sendable {
     private static let listingPauseFactor = 5
     private static let listingPauseLimit = Duration.seconds(1)
 
+    /// How long a listing stays valid after the next one is due, which must exceed the thread's pause.
+    private static let listingLifetime = (active: Duration.seconds(1), resting: Duration.seconds(5))
+
     private static let threadCount = Atomic(0)
 
     /// Whether any monitor's thread is still running.
@@ -128,7 +131,11 @@ final class LeaderMonitor: Sendable {
         if self.topics.isPattern { listing.deletedTopics = listing.deletedTopics.union(known).subtracting(counts.keys) }
         listing.counts = counts
         listing.dueAt = .now + min(start.duration(to: .now) * Self.listingPauseFactor, Self.listingPauseLimit)
-        self.growth.withLock { $0.noteListed(counts, now: .now) }
+        let lifetime = self.pace.withLock { $0.isResting } ? Self.listingLifetime.resting : Self.listingLifetime.active
+        self.growth.withLock { [dueAt = listing.dueAt] in
+            $0.noteListed(counts, now: .now)
+            $0.expiresAt = dueAt?.advanced(by: lifetime)
+        }
     }
 
     /// Asks for the ends of all partitions of the watched topics, which `partitions` caches.

@@ -12,6 +12,9 @@ struct PartitionGrowth {
     private var grownAt: ContinuousClock.Instant?
     private(set) var hasUndiscovered = false
 
+    /// The time after which the listing is too old to rule out a new partition, as it is after a pause of the process.
+    var expiresAt: ContinuousClock.Instant?
+
     mutating func noteListed(_ counts: [String: Int], now: ContinuousClock.Instant) {
         if Self.exceeds(counts, self.listed) { self.grownAt = now }
         self.listed = counts
@@ -25,7 +28,8 @@ struct PartitionGrowth {
     }
 
     func holdsWatermark(now: ContinuousClock.Instant) -> Bool {
-        self.hasUndiscovered || self.grownAt.map { now - $0 < Self.assignmentTime } ?? false
+        self.hasUndiscovered || now > self.expiresAt ?? now
+            || self.grownAt.map { now - $0 < Self.assignmentTime } ?? false
     }
 
     private static func exceeds(_ counts: [String: Int], _ known: [String: Int]?) -> Bool {

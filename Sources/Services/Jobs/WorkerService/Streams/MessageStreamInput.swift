@@ -170,6 +170,9 @@ final class MessageStreamInput: StreamInput {
             let message = self.block[index]
             unsafe self.bytes += Int64((message.value?.count ?? 0) + (message.key?.count ?? 0))
         }
+        // After a pause of the process, these records can arrive before the next tick has noticed a new partition.
+        self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
+        if self.awaitsPartition { stage.clock.expectsSplit = true }
         try stage.begin(self.block, of: self.reader, numbers: self.numbers)
         return .block
     }
