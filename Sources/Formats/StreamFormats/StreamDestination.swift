@@ -45,6 +45,11 @@ package struct StreamDestination: Sendable {
     let layout: MessageLayout
     let partitioning: Partitioning?
 
+    /// Whether each change is a separate record, and the table has declined exactly-once delivery.
+    package var writesRecordsAtLeastOnce: Bool {
+        if case .records = self.encoding { self.sinkSettings.boolean("exactly-once") == false } else { false }
+    }
+
     /// Creates the sink for one run.
     ///
     /// `open` creates a sink of bytes from ``sinkSettings``.

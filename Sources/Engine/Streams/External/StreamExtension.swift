@@ -14,6 +14,8 @@ package protocol StreamExtension: Sendable {
     /// Whether clock ticks are aligned like checkpoint barriers, so that every stage receives a tick at the same point
     /// in the input.
     var alignsTicks: Bool { get }
+    /// Whether a source repeats its last tick whenever it has caught up, so that results need not wait for the next one.
+    var repeatsTicks: Bool { get }
     /// The hint that is appended to the error message for a record that cannot be decoded.
     var skipAdvice: String { get }
 

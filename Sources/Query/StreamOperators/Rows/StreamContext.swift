@@ -23,6 +23,9 @@ package struct StreamContext {
     /// A function that creates a file for spilled state.
     package var makeScratchFile: () throws -> any ScratchFile
 
+    /// Whether the operator computes or writes running totals, which reach their sink between checkpoints.
+    package var isPrompt = false
+
     /// The failed rows that may still be retracted, or nil if errors are thrown immediately.
     package var withheld: WithheldRows?
 

@@ -12,6 +12,7 @@ enum UpdatingOperators {
         case .join(let step): try UpdatingJoin(stage, step, context)
         case .rank(let step): try UpdatingRank(stage, step, context)
         case .normalise(let keys, let replaces): NormaliseOperator(stage, keys: keys, replaces: replaces, context)
+        case .sink(_, .upsert) where context.isPrompt: PassOperator(stage, dropsRetractions: true)
         case .sink(_, .upsert(let keys)): NetChangeSink(stage, keys: keys, isUpsert: true, context)
         case .sink(_, .changes(let keys)): NetChangeSink(stage, keys: keys, isUpsert: false, context)
         default: throw QueryError("internal", "the stage `\(stage.name)` needs an operator that uses event time")
@@ -38,19 +39,27 @@ extension StatelessOperator {
     }
 }
 
-/// An operator that passes its input through unchanged.
+/// An operator that passes its input through.
 final class PassOperator: StatelessOperator {
     private(set) var watermark = Int64.min
     private let onlyAppends: Bool
     private var batch: ChangeBatch?
 
-    init(_ stage: StreamQuery.Stage) {
+    /// Whether the old rows are omitted, because a new row with the same key replaces each of them.
+    private let dropsRetractions: Bool
+
+    init(_ stage: StreamQuery.Stage, dropsRetractions: Bool = false) {
+        self.dropsRetractions = dropsRetractions
         self.onlyAppends = if case .sink = stage.operation { true } else { false }
     }
 
     var metrics: OperatorMetrics { OperatorMetrics() }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        if self.dropsRetractions, let weights = batch.weights {
+            self.batch = batch.gathered(Selection((0..<batch.count).filter { weights.int64s[$0] > 0 }))
+            return
+        }
         if self.onlyAppends { try batch.requireAppends() }
         self.batch = batch
     }

@@ -56,6 +56,20 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         !self.resources.hasCheckpoints && self.lowered.query.stages.contains { $0.edges.contains(where: \.updates) }
     }
 
+    var repeatsTicks: Bool { !self.promptStages.isEmpty }
+
+    /// The stages that compute running totals or write them to at-least-once sinks, without waiting for a checkpoint.
+    private var promptStages: [Int] {
+        let query = self.lowered.query
+        return query.stages.enumerated().flatMap { index, stage -> [Int] in
+            guard self.view == nil, case .sink(let side, _) = stage.operation, self.outputs.indices.contains(side),
+                self.outputs[side].destination?.writesRecordsAtLeastOnce == true,
+                let totals = query.runningTotals(before: stage)
+            else { return [] }
+            return [totals, index]
+        }
+    }
+
     var spillDirectory: String { self.resources.spillDirectory }
 
     var skipAdvice: String { "set the table option on_error = 'skip' to skip such records" }
@@ -137,6 +151,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             var context = self.context(subtask, self.memory.stageBytes[index])
             (context.withheld, context.skip) = (failures.withheld, failures.skipped?.add)
             context.hasLargeBuffers = self.view != nil
+            context.isPrompt = self.promptStages.contains(index)
             return QueryStageOperator(
                 stage,
                 try self.makeOperation(of: stage, failures, context),
@@ -147,6 +162,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 intake: self.inputs[index]?.makeIntake(stage: stage.name, deadLetters: outputs.deadLetters),
                 write: try self.makeWriter(of: index, outputs),
                 flushesOnTicks: !self.resources.hasCheckpoints,
+                isPrompt: context.isPrompt,
                 reachBarrier: self.agreement(of: stage),
                 errors: self.errors
             )

@@ -24,6 +24,9 @@ final class UpdatingAggregate: ExpiringOperator {
     private let withheld: WithheldRows?
     private let bufferBytes: Int
 
+    /// Whether an unchanged result is emitted too, because a failed run may have left another one in the sink.
+    private let repeatsResults: Bool
+
     /// A placeholder that is used as the stored row of a new group.
     private let absent: ByteRows
 
@@ -46,6 +49,7 @@ final class UpdatingAggregate: ExpiringOperator {
         // A global aggregate's state must not expire, or its single row would be emitted twice.
         let timeToLive = keys.isEmpty ? nil : stage.timeToLive
         self.types = stage.types
+        self.repeatsResults = context.isPrompt
         self.isAppending = !stage.mayRetract(input: 0)
         self.withheld = self.isAppending ? nil : context.withheld
         self.layout = try SlotLayout(calls, isAppending: self.isAppending, context.batch)
@@ -181,7 +185,7 @@ final class UpdatingAggregate: ExpiringOperator {
         }
         let before = try self.layout.results(from: Array(old.dropFirst()))
         let after = try self.layout.results(from: Array(new.dropFirst()))
-        var differs = [Bool](repeating: false, count: keys.count)
+        var differs = [Bool](repeating: self.repeatsResults, count: keys.count)
         for (was, now) in zip(before, after) { was.markDifferences(from: now, in: &differs) }
         let (encoded, isGlobal) = (self.codec.encode(ColumnBatch(new, count: keys.count)), self.keys.positions.isEmpty)
         defer { extendLifetime((encoded, keys)) }

@@ -10,6 +10,9 @@ package protocol ClockedOperator {
 
     /// The function that is called before the operator is flushed for a checkpoint, which then happens at every one.
     var reachBarrier: ((Int64) -> Void)? { get }
+
+    /// Whether the operator also receives the ticks that a source repeats when it has caught up.
+    var isPrompt: Bool { get }
 }
 
 /// An external operator together with the consumers of its output.
@@ -19,6 +22,7 @@ struct ExternalStage: StageOperator {
     private let operation: any ExternalOperator
     private let output: BranchOutput
     private let followsClock: Bool
+    private let isPrompt: Bool
     private let reachBarrier: ((Int64) -> Void)?
     private var lastBarrier: Int64?
     /// Whether the stage only writes to sinks, which must never see a partial update.
@@ -48,6 +52,7 @@ struct ExternalStage: StageOperator {
         self.operation = operation
         let clocked = operation as? any ClockedOperator
         (self.followsClock, self.reachBarrier) = (clocked?.followsClock ?? false, clocked?.reachBarrier)
+        self.isPrompt = clocked?.isPrompt ?? false
         self.output = BranchOutput(outputs)
         self.emitted = emitted
         self.isSink = outputs.isEmpty
@@ -118,8 +123,8 @@ struct ExternalStage: StageOperator {
             // An idle stage no longer holds back the watermark, so flush any buffered rows before they become late.
             if isIdle, !self.isIdle, !self.isSink { try self.operation.tick() }
         case .clock(let now):
-            guard now > self.lastTick else { return }
-            (self.lastTick, self.pendingTick) = (now, now)
+            guard now > self.lastTick || self.isPrompt else { return }
+            if now > self.lastTick { (self.lastTick, self.pendingTick) = (now, now) }
             try self.operation.tick()
             self.operation.passClock()
         case .slice, .tables: preconditionFailure("an external stage receives no slices")

@@ -68,6 +68,13 @@ final class StreamSourceSubtask: StreamSubtask {
     /// The processing time to send downstream, if an early firing is due.
     private var clockTime: Int64?
 
+    /// The tick that is repeated when the subtask has caught up, and whether records have followed it.
+    private let repeatsTicks: Bool
+    private var lastTick: (time: Int64?, isFollowed: Bool) = (nil, false)
+
+    /// The number of unread records above which an empty poll is only a pause in a backlog.
+    private static let backlogMinimum: Int64 = 10_000
+
     /// Whether the next stage is applying backpressure.
     private var isBlocked = false
 
@@ -127,6 +134,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.unaligned = wiring.unaligned
         self.hold = wiring.hold
         self.earlyMilliseconds = wiring.earlyMilliseconds
+        self.repeatsTicks = wiring.repeatsTicks
         self.board = wiring.board
         self.outlets = outlets
     }
@@ -223,7 +231,7 @@ final class StreamSourceSubtask: StreamSubtask {
 
     private func findEarly(_ now: Int64) {
         guard let span = self.earlyMilliseconds else { return }
-        if let due = self.earlyAt {
+        if let due = self.earlyAt ?? (self.repeatsTicks ? now : nil) {
             guard now >= due else { return }
             self.clockTime = now
         }
@@ -236,12 +244,21 @@ final class StreamSourceSubtask: StreamSubtask {
     /// have received one.
     private func advance(_ feed: SourceFeed) throws(EngineError) {
         if self.clockTime != nil, !self.isInTransaction, let now = self.clockTime.take() {
+            self.lastTick = (now, false)
             for feed in self.feeds {
                 try feed.stage.pass(clock: now)
                 feed.collect()
             }
         }
         try feed.advance()
+    }
+
+    private func repeatTick() throws(EngineError) {
+        guard self.repeatsTicks, self.lastTick.isFollowed,
+            self.feeds.allSatisfy({ $0.input.lagRecords ?? 0 < Self.backlogMinimum })
+        else { return }
+        self.clockTime = self.clockTime ?? self.lastTick.time
+        try self.advance(self.feeds[0])
     }
 
     private func poll() throws(EngineError) -> SubtaskStep {
@@ -278,6 +295,7 @@ final class StreamSourceSubtask: StreamSubtask {
             }
         }
         if isFinished, self.isComplete { return try self.finish() }
+        try self.repeatTick()
         if hasTicked { self.publish() }
         self.reportCoverage()
         return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
@@ -308,6 +326,7 @@ final class StreamSourceSubtask: StreamSubtask {
         try feed.checkOrder()
         if !hasMore {
             self.open = nil
+            self.lastTick.isFollowed = true
             feed.input.endBlock(feed.stage)
             try self.advance(feed)
             try self.align()

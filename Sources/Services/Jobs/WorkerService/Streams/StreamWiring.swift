@@ -18,6 +18,7 @@ struct StreamWiring {
     let hold: OutputHold?
     /// Whether stages align processing-time ticks across channels, in the same way as barriers.
     var alignsTicks = false
+    var repeatsTicks = false
     /// Whether channels carry fences (``ChannelGate``).
     var isSequenced = false
 }

@@ -254,6 +254,7 @@ package final class StreamWorker: StreamExecution {
             unaligned: self.unaligned,
             hold: self.endpoints.hold,
             alignsTicks: self.stream.external?.alignsTicks ?? false,
+            repeatsTicks: self.stream.external?.repeatsTicks ?? false,
             isSequenced: self.isSequenced
         )
     }
