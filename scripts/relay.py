@@ -53,6 +53,33 @@ def transaction_of(frame):
     return frame[place + 2 : place + 2 + max(0, length)]
 
 
+def fetch_limit(frame):
+    """Returns the maximum size of the response to a fetch."""
+    assert struct.unpack_from(">h", frame, 2)[0] == 11, "only version 11 of Fetch can be limited"
+    return struct.unpack_from(">i", frame, 22 + max(0, struct.unpack_from(">h", frame, 8)[0]))[0]
+
+
+def limited(frame, limit, partition_limit=1 << 20):
+    """Removes the batches from the response to a fetch that Apache Kafka would not have sent."""
+    def number(at, size=4):
+        return max(0, int.from_bytes(frame[at:at + size], signed=True))
+
+    parts, copied, place, total = [], 0, 18, 0
+    for _ in range(number(14)):
+        place += 6 + number(place, 2)
+        for _ in range(number(place - 4)):
+            start = place + 42 + 16 * number(place + 30)
+            place, kept = start + number(start - 4), 0
+            while start + kept < place:
+                size = 12 + number(start + kept + 8)
+                if total and (total + size > limit or kept + size > partition_limit):
+                    break
+                kept, total = kept + size, total + size
+            parts += [frame[copied:start - 4], struct.pack(">i", kept), frame[start:start + kept]]
+            copied = place
+    return b"".join([*parts, frame[copied:]])
+
+
 class Trap:
     """What is done about the next request of a kind."""
 
@@ -64,9 +91,10 @@ class Trap:
 class Relay:
     """Clients that are told its address reach the broker through it alone: it puts itself where the broker names itself."""
 
-    def __init__(self, address, fetch_seconds=0):
+    def __init__(self, address, fetch_seconds=0, limits_fetches=False):
         """Each fetch is delayed by `fetch_seconds`, because the broker answers at once, and an idle consumer then uses a core."""
         self.fetch_seconds = fetch_seconds
+        self.limits_fetches = limits_fetches
         host, port = address.rsplit(":", 1)
         self.broker = (host, int(port))
         self.listener = socket.create_server((host, 0))
@@ -174,7 +202,7 @@ class Relay:
                 time.sleep(self.fetch_seconds)
             transaction = transaction_of(frame) if kind in (ADD_PARTITIONS, END_TRANSACTION, INITIALIZE) else None
             self.note(kind, transaction, is_answer=False)
-            kinds.append((kind, transaction))
+            kinds.append((kind, transaction, fetch_limit(frame) if kind == FETCH and self.limits_fetches else None))
             send(broker, frame)
 
     def answers(self, client, broker, kinds):
@@ -182,7 +210,9 @@ class Relay:
         there, here = (host + struct.pack(">i", port) for port in (self.broker[1], self.port))
         for frame in frames(broker):
             # A broker answers in the order in which it was asked.
-            kind, transaction = kinds.popleft()
+            kind, transaction, limit = kinds.popleft()
+            if limit:
+                frame = limited(frame, limit)
             self.note(kind, transaction, is_answer=True)
             if self.springs(kind, "lose"):
                 return
