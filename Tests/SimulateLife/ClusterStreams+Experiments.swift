@@ -14,6 +14,9 @@ extension ClusterStreams {
         case .cancelInRestart: self.cancelInRestart(job, &random)
         case .crowdMemory: self.crowdMemory(&random)
         case .restoreBackup: self.restoreBackup()
+        case .slowClock: self.slowClock(of: job, &random)
+        case .endSplit: self.endSplit(&random)
+        case .fenceLate: self.fenceLate()
         case .recreateOutput:
             self.life.hasEnded = true
             self.world.broker.change { $0.recreate(self.last.output) }

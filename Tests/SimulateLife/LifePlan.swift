@@ -15,6 +15,7 @@ enum EventKind: String, CaseIterable {
 
     // Experiments, which run alone on a healthy pipeline, and therefore have stricter expectations.
     case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
+    case slowClock, endSplit, fenceLate
 
     // Experiments after which a pipeline does not continue.
     case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
@@ -119,7 +120,11 @@ struct LifePlan: CustomStringConvertible {
         case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink]
         case .local: [.watchOutage, .runReports]
         case .chain: [.watchOutage, .restartInOutage, .watchRestart]
-        case .job: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
+        case .job:
+            [
+                .watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup, .slowClock, .endSplit,
+                .fenceLate,
+            ]
         case .views: [.watchOutage, .restartInOutage]
         }
     }

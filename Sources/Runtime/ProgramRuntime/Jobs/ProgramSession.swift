@@ -67,11 +67,6 @@ package final class ProgramSession: Sendable {
     /// The longer interval of a materialized view, because a node may run hundreds of them.
     private static let viewProgressMilliseconds: Int64 = 3_000
 
-    /// The timeout for messages from the job manager.
-    ///
-    /// A manager that has been silent for this long is assumed to have abandoned this worker and started another.
-    private static let silenceLimit = Duration.seconds(8)
-
     /// Creates a session.
     ///
     /// - Parameters:
@@ -295,7 +290,7 @@ package final class ProgramSession: Sendable {
 
     /// Reports the status of the streams; with a notice, the report waits for the checkpoint that follows it.
     private func reportProgress(adding notice: ProgramNotice? = nil) {
-        guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
+        guard self.clock.now - self.state.withLock({ $0.lastContact }) < FailureTimeouts.workerLease else {
             return self.onEnd("the job's manager has stopped responding")
         }
         // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.

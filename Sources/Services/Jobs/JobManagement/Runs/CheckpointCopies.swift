@@ -26,7 +26,7 @@ final class CheckpointCopies: Sendable {
     private let copies = Mutex<[UInt64: OpenCopy]>([:])
 
     /// The time after which a copy fails if its node has not responded.
-    private static let silenceLimit = Duration.seconds(10)
+    private static let silenceLimit = Duration.seconds(10) * FailureTimeouts.scale
 
     /// The timeout of one request.
     ///

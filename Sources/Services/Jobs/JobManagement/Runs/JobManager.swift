@@ -16,7 +16,7 @@ package import Telemetry
 /// Isolation: any thread. Call ``stop()`` before the node is shut down.
 package final class JobManager: NodeService {
     private struct State {
-        var scheduler = JobScheduler()
+        var scheduler = JobScheduler(timeoutScale: FailureTimeouts.scale)
         var runs: [UInt64: any ManagedRun] = [:]
         var threads: [UInt64: WorkThread] = [:]
 

@@ -13,6 +13,9 @@ extension StreamProgramRun {
         if let seconds = ProcessEnvironment.value(self.stayVariable).flatMap({ Int32($0) }), seconds > 0 {
             configuration.stayInterval = 1_000 * Int64(seconds)
         }
+        for timeout in [\StreamSupervisor.Configuration.startTimeout, \.silenceTimeout, \.copyTimeout] {
+            configuration[keyPath: timeout] *= Int64(FailureTimeouts.scale)
+        }
         return configuration
     }
 

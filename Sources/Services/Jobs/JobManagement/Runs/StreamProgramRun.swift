@@ -1,3 +1,4 @@
+internal import ClusterCore
 internal import ClusterService
 internal import CoreTypes
 internal import Environment
@@ -109,7 +110,9 @@ final class StreamProgramRun: ManagedRun {
         let situation: String = reason.map { "\(place), because \($0)" } ?? place
         let isExpectingStreams = !reports.hasReported && self.delegated?.expectedNames?.isEmpty != true
         let now = SystemWallClock().millisecondsSince1970
-        let streams = reports.hasReported || isExpectingStreams ? reports.statuses(placeholder: name, now: now) : []
+        let streams =
+            reports.hasReported || isExpectingStreams
+            ? reports.statuses(placeholder: name, now: now, clockProblem: self.node.clockProblem) : []
         let startup =
             isExpectingStreams && !reports.hasOutage
             ? JobStartup("no stream is running yet: the job \(situation)")
@@ -232,6 +235,7 @@ final class StreamProgramRun: ManagedRun {
         let ids = nodes.map(\.id)
         let places = runState.locality.places(among: nodes, runState.supervisor, now: self.clock.now)
         self.members.update { $0.needs.seeing = runState.locality.readers }
+        runState.supervisor.setZones(nodes.map { ($0.id, $0.labels.zone) })
         guard ids != runState.nodes || places != runState.places else { return }
         runState.nodes = ids
         runState.places = places

@@ -12,8 +12,11 @@ package enum MemoryBoard {
     /// The number of workers that can follow the node.
     fileprivate static let seatCount = 4_096
 
+    /// The place of the cluster's clock, which follows the seats.
+    fileprivate static let clockPlace = seatCount * MemoryShare.Word.allCases.count
+
     fileprivate static func open(in directory: String) throws(EnvironmentError) -> MappedWords {
-        try MappedWords("\(directory)/\(self.fileName)", count: self.seatCount * MemoryShare.Word.allCases.count)
+        try MappedWords("\(directory)/\(self.fileName)", count: self.clockPlace + ClusterClock.Origin.allCases.count)
     }
 
     fileprivate static func place(of word: MemoryShare.Word, seat: Int) -> Int {
@@ -23,6 +26,7 @@ package enum MemoryBoard {
     /// Makes this worker process follow its seat on the board of the node with the given data directory.
     package static func follow(seat: Int, in directory: String) {
         guard (0..<self.seatCount).contains(seat), let words = try? self.open(in: directory) else { return }
+        ClusterClock.follow(words, at: self.clockPlace)
         MemoryShare.follow(wordsAt: words.permanentAddress(of: self.place(of: .part, seat: seat)))
     }
 }
@@ -105,6 +109,7 @@ final class WorkerMemory: Sendable {
     /// Publishes new shares, and returns the time until the next measurement.
     private func measure(_ state: inout State) -> Duration {
         let words = state.words
+        if let words { ClusterClock.write(to: words, at: MemoryBoard.clockPlace) }
         let workers = state.workers.sorted { $0.key < $1.key }.map { number, worker in
             let usedBytes = worker.process.map { ProcessUsage.anonymousBytesNow(of: $0) } ?? 0
             let isFixed = words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1

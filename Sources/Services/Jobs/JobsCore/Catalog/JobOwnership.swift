@@ -70,9 +70,9 @@ package struct ManagerWatch: Sendable {
     /// The timeout after which a job is taken away from an unresponsive manager.
     ///
     /// A manager that cannot reach a leader stops its runs much earlier.
-    private static let silenceLimit = Duration.seconds(10)
+    private let silenceLimit: Duration
 
-    package init() {}
+    package init(timeoutScale: Int = 1) { self.silenceLimit = .seconds(10) * timeoutScale }
 
     /// Updates the tracked runs from the active jobs in the log.
     package mutating func note(_ jobs: [JobCatalog.Job], at now: Duration) {
@@ -94,6 +94,6 @@ package struct ManagerWatch: Sendable {
     }
 
     fileprivate func isSilent(_ job: JobCatalog.Job, at now: Duration) -> Bool {
-        self.runs[job.id].map { $0.epoch == job.epoch && now - $0.confirmedAt >= Self.silenceLimit } ?? false
+        self.runs[job.id].map { $0.epoch == job.epoch && now - $0.confirmedAt >= self.silenceLimit } ?? false
     }
 }

@@ -48,7 +48,7 @@ package struct JobScheduler: Sendable {
     private var isStopped = false
 
     /// The liveness of the runs on other nodes, tracked while this node is the leader.
-    private var watch = ManagerWatch()
+    private var watch: ManagerWatch
 
     /// The start time of each job's last run.
     private var startedAt: [UInt64: Duration] = [:]
@@ -65,7 +65,7 @@ package struct JobScheduler: Sendable {
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
 
-    package init() {}
+    package init(timeoutScale: Int = 1) { self.watch = ManagerWatch(timeoutScale: timeoutScale) }
 
     // MARK: Inputs
 

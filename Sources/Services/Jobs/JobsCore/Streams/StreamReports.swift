@@ -39,14 +39,13 @@ package struct StreamReports: Sendable {
     package var shortages: [String: HealthWarning] = [:]
 
     /// Returns the ``StreamStatus`` of each stream, as text, or a placeholder if an outage has preceded all streams.
-    package func statuses(placeholder name: String = "", now: Int64) -> [String] {
+    package func statuses(placeholder name: String = "", now: Int64, clockProblem: String? = nil) -> [String] {
         let texts = self.reported(placeholder: name, now: now)
-        guard !self.shortages.isEmpty else { return texts }
+        guard !self.shortages.isEmpty || clockProblem != nil else { return texts }
         return texts.map { text in
-            guard var status = StreamStatus(parsing: text), let warning = self.shortages[status.job] else {
-                return text
-            }
-            status.warnings.append(warning)
+            guard var status = StreamStatus(parsing: text) else { return text }
+            if let warning = self.shortages[status.job] { status.warnings.append(warning) }
+            if let clockProblem { status.warnings.append(HealthWarning(.other, .note, clockProblem)) }
             return status.text
         }
     }

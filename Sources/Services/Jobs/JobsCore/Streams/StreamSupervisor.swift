@@ -100,6 +100,10 @@ package struct StreamSupervisor: Sendable {
     /// The free slots at the time of the current step.
     package var freeSlots = FreeSlots()
 
+    package mutating func setZones(_ zones: [(node: ReplicaID, zone: String?)]) {
+        for (node, zone) in zones { self.replicator.zones[node] = zone }
+    }
+
     /// Whether the first failure ends the job even if checkpoints exist, so that the job it replaces can resume.
     package var failsFast = false
     private var placedAt: Int64 = 0

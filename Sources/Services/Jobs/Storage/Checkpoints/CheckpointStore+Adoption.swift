@@ -16,7 +16,15 @@ extension DiskCheckpointStore {
 
     /// Returns whether this store has the checkpoint with exactly this number and digest.
     package func holds(_ number: Int64, digest: UInt64) -> Bool {
-        (try? self.manifest(number, onlyBlobs: false))?.digest == digest
+        (try? self.offers(number, digest: digest)) == true
+    }
+
+    /// Returns whether this store holds a checkpoint, and throws if its disk or its node cannot be reached.
+    package func offers(_ number: Int64, digest: UInt64) throws(CheckpointError) -> Bool {
+        do { return try self.manifest(number, onlyBlobs: false).digest == digest } catch {
+            if case .disk(let cause) = error, cause.reason != .notFound { throw error }
+            return false
+        }
     }
 
     /// Returns whether all blobs of a checkpoint exist, without reading them.

@@ -41,7 +41,11 @@ final class Transport: Sendable {
     ///
     /// They make a connection fail if the remote machine disappears, even while the connection is idle. The timeout also
     /// applies to a suspended process once its buffers are full.
-    private static let options = TCPOptions(silenceSeconds: 60, keepsAlive: true, readBytes: 256 << 10)
+    private static let options = TCPOptions(
+        silenceSeconds: 60 * FailureTimeouts.scale,
+        keepsAlive: true,
+        readBytes: 256 << 10
+    )
 
     /// Sets up a control message connection.
     private func build(

@@ -1,5 +1,6 @@
 internal import EventLoops
 internal import NIOCore
+internal import Platform
 internal import WireFormat
 
 /// One side of the connection between a job's manager and a worker.
@@ -86,7 +87,7 @@ final class MessageAssembler: ChannelInboundHandler {
     ///
     /// Intervals are counted instead of elapsed time, so that a process that was itself paused does not consider all of
     /// its peers lost.
-    private static let silenceLimit = 15
+    private static let silenceLimit = 15 * FailureTimeouts.scale
 
     private let isFirstLimited: Bool
     private let receiver: Receiver

@@ -43,6 +43,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     /// The function that passes rows to the destination of a sink stage.
     private let write: ((ChangeBatch) throws(QueryError) -> Void)?
     private let flushesOnTicks: Bool
+    let isPrompt: Bool
     private let errors: QueryErrors
     /// The requests that have not been started yet.
     ///
@@ -68,6 +69,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         intake: RecordIntake?,
         write: ((ChangeBatch) throws(QueryError) -> Void)?,
         flushesOnTicks: Bool,
+        isPrompt: Bool,
         reachBarrier: ((Int64) -> Void)?,
         errors: QueryErrors
     ) {
@@ -80,6 +82,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.failures = failures
         self.intake = intake
         self.write = write
+        self.isPrompt = isPrompt
         (self.flushesOnTicks, self.reachBarrier) = (flushesOnTicks, reachBarrier)
         self.errors = errors
     }
@@ -113,7 +116,11 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
 
     func tick() { self.requests += [.expire, .flushEdges] }
 
-    func passClock() { if self.flushesOnTicks { self.flush() } }
+    func passClock() {
+        // Without checkpoints, only a tick can report the rows that have failed.
+        if self.flushesOnTicks { return self.flush() }
+        if self.isPrompt { self.requests += [.flush, .flushEdges] }
+    }
 
     func flush() { self.requests += [.flush, .flushEdges, .checkWithheld] }
 

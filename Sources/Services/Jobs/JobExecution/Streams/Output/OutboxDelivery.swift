@@ -60,7 +60,7 @@ final class OutboxDelivery: Sendable {
         self.sink = sink
         self.isStopping = isStopping
         (self.order, self.divided) = (order, divided)
-        self.route = Route(delivery: delivery)
+        self.route = Route(delivery: ReclaimingDelivery.wrapping(delivery))
         self.disk = disk
         self.directory = directory
     }
