@@ -15,6 +15,9 @@ extension ClusterStreams {
         case .renameSink: self.renameSink(of: job)
         case .crowdMemory: self.crowdMemory(&random)
         case .restoreBackup: self.restoreBackup()
+        case .slowClock: self.slowClock(of: job, &random)
+        case .endSplit: self.endSplit(&random)
+        case .fenceLate: self.fenceLate()
         case .recreateOutput:
             self.life.hasEnded = true
             self.world.broker.change { $0.recreate(self.last.output) }

@@ -16,6 +16,7 @@ enum EventKind: String, CaseIterable {
     // Experiments, which run alone on a healthy pipeline, and therefore have stricter expectations.
     case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
     case lastingBrokenLink, lastingFullDisk, lastingLostRoute, drainNode, loseMember
+    case slowClock, endSplit, fenceLate
 
     // Experiments after which a pipeline does not continue.
     case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
@@ -122,9 +123,11 @@ struct LifePlan: CustomStringConvertible {
         case .local where self.sink == .topic: [.watchOutage, .runReports, .relaxSink]
         case .local: [.watchOutage, .runReports]
         case .chain: [.watchOutage, .restartInOutage, .watchRestart]
-        case .job where self.sink == .topic && self.language == .sql:
-            [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup, .renameSink, .renameSink]
-        case .job: [.watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup]
+        case .job:
+            [
+                .watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup, .slowClock, .endSplit,
+                .fenceLate,
+            ] + (self.sink == .topic && self.language == .sql ? [.renameSink, .renameSink] : [])
         case .views: [.watchOutage, .restartInOutage]
         }
     }

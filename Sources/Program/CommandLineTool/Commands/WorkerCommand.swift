@@ -63,6 +63,8 @@ struct WorkerCommand: ToolCommand {
 
     @Flag(help: "Write checkpoints and messages that 0.5.0 can read.")
     var withoutSections = false
+    /// The nice value relative to the worker's node, whose heartbeats must not wait for busy workers.
+    private static let nice: Int32 = 5
 
     func validate() throws {
         guard self.place >= 0, self.incarnation >= 1 else {
@@ -86,6 +88,10 @@ struct WorkerCommand: ToolCommand {
         guard let token = self.token ?? Self.inheritedToken else { return .refused }
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
+        if self.credentials != nil {
+            ProcessRank.lowerPriority(by: Self.nice)
+            FailureTimeouts.isLeased = true
+        }
         if self.mixedCluster { CheckpointFormats.restrict() }
         if self.withoutSections { CheckpointFormats.omitSections() }
         if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }

@@ -198,6 +198,9 @@ final class MessageStreamInput: StreamInput {
         {
             self.settlesAt = SystemMonotonicClock().milliseconds + Self.settlingMilliseconds
         }
+        // After a pause of the process, these records can arrive before the next tick has noticed a new partition.
+        self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
+        if self.awaitsPartition { stage.clock.expectsSplit = true }
         try stage.begin(self.block, of: self.reader, numbers: self.numbers)
         return .block
     }

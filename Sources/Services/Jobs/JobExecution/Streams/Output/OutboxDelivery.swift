@@ -66,7 +66,7 @@ final class OutboxDelivery: Sendable {
             division: divided?.division,
             memoryBytes: order?.memoryBytes ?? 0
         )
-        self.route = Route(delivery: delivery)
+        self.route = Route(delivery: ReclaimingDelivery.wrapping(delivery))
         self.disk = disk
         self.directory = directory
     }
