@@ -35,7 +35,7 @@ import Testing
         ]
 
         let decisions = steps.map {
-            cut.decide(InputFrontier(unreadTime: $1), barriers: $0 * 1_000...$0 * 1_000, keptBytes: 0)
+            cut.decide(InputFrontier(unreadTime: $1), barriers: $0 * 1_000...$0 * 1_000, keptBytes: 1)
         }
 
         #expect(

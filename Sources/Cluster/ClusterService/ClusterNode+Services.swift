@@ -3,6 +3,7 @@ import ClusterMessages
 package import CoreTypes
 import FoundationEssentials
 import NIOCore
+import Platform
 import RaftCore
 
 /// Notifications to this node's services, and messages between services on different nodes.
@@ -88,7 +89,7 @@ extension ClusterNode {
     ///
     /// This is longer than an election takes. A voter that cannot reach a majority stops earlier, before the other
     /// nodes take over its work.
-    private static let cutOffMilliseconds: Int64 = 3_000
+    private static let cutOffMilliseconds: Int64 = FailureTimeouts.scaled(3_000)
 
     /// Checks which groups have lost or regained their leader, and notifies their services.
     func noteSilence() {

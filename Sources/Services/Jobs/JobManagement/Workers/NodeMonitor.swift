@@ -56,7 +56,7 @@ final class NodeMonitor: Sendable {
         var canWrite = true
     }
 
-    let timeouts = ProbeTimeouts()
+    let timeouts = ProbeTimeouts(scale: FailureTimeouts.scale)
     private let node: ClusterNode
     private let state: Mutex<State>
 

@@ -57,7 +57,7 @@ package struct ProbeTimeouts: Sendable {
     /// The time for which a restart waits to learn whether a worker was lost with its node.
     package var verdict: Int64 { self.connection * 8 }
 
-    package init() {}
+    package init(scale: Int = 1) { self.connection *= Int64(scale) }
 }
 
 /// The pure decision which nodes the jobs of one manager avoid.

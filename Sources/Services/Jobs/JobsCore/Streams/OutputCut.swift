@@ -75,7 +75,10 @@ package struct OutputCut: Sendable {
             return .deliverAll
         }
         guard !self.isExhausted else { return .deliverAll }
-        let reached = self.reached.flatMap { $0.cut >= cut ? $0 : nil } ?? (cut: cut, moment: barriers.upperBound)
+        let reached =
+            self.reached.flatMap { $0.cut >= cut && keptBytes > 0 ? $0 : nil } ?? (
+                cut: cut, moment: barriers.upperBound
+            )
         self.reached = reached
         self.isExhausted = keptBytes >= Self.bytesLimit || barriers.upperBound - reached.moment >= Self.stallLimit
         return self.isExhausted ? .deliverOutOfOrder : .deliver(through: cut)

@@ -45,8 +45,11 @@ final class MessageStreamInput: StreamInput {
     /// The splits that were not known to be at their ends in the last scan.
     private var unreadSplits: [Int] = []
 
+    /// Those of ``unreadSplits`` that are not merely unreachable.
+    private var laggingSplits: [Int] = []
+
     /// The monotonic time at which the other splits were at their ends, and until which a new backlog may reach them.
-    private var confirmedAt: Int64?
+    private var confirmedAt: Int64 = SystemMonotonicClock().milliseconds
     private var settlesAt: Int64 = .min
 
     /// The silence and the delay after which a record starts a backlog, and the time until all splits show theirs.
@@ -106,6 +109,7 @@ final class MessageStreamInput: StreamInput {
                     stage.addSplit(named: name, latest: item.latest, origin: origin, isOfMessages: true)
                 )
             }
+            self.laggingSplits.append(self.splits.count)
             self.unreadSplits.append(self.splits.count)
             self.splits.append(
                 MessageSplit(
@@ -154,8 +158,10 @@ final class MessageStreamInput: StreamInput {
         self.numbers.reduce(WatermarkTracker.none) { max($0, clock.latest(of: $1)) }
     }
 
-    func unreadTime(_ clock: WatermarkTracker) -> Int64? {
-        let times = self.unreadSplits.lazy.map { index -> Int64 in
+    func unreadTime(_ clock: WatermarkTracker) -> Int64? { self.leastTime(of: self.unreadSplits, clock) }
+
+    private func leastTime(of splits: [Int], _ clock: WatermarkTracker) -> Int64? {
+        let times = splits.lazy.map { index -> Int64 in
             let latest = clock.latest(of: self.numbers[index])
             // A table without a watermark has only the timestamps of its messages.
             return latest == WatermarkTracker.none ? self.splits[index].recordTime ?? latest : latest
@@ -167,8 +173,8 @@ final class MessageStreamInput: StreamInput {
         guard !self.splits.isEmpty, !self.reader.hasEnded else { return InputFrontier() }
         let now = SystemMonotonicClock().milliseconds
         return InputFrontier(
-            unreadTime: now < self.settlesAt && !isFinal ? .min : self.unreadTime(clock) ?? .max,
-            age: self.unreadSplits.count < self.splits.count ? max(now - (self.confirmedAt ?? now), 0) : 0
+            unreadTime: now < self.settlesAt && !isFinal ? .min : self.leastTime(of: self.laggingSplits, clock) ?? .max,
+            age: self.laggingSplits.count < self.splits.count ? max(now - self.confirmedAt, 0) : 0
         )
     }
 
@@ -231,8 +237,9 @@ final class MessageStreamInput: StreamInput {
         let askedAt = SystemMonotonicClock().milliseconds
         let age: Int64? = self.remoteReader.map { $0.confirmEnds() } ?? 0
         self.idleness.confirm(age: age)
-        if self.isLog, let age { self.confirmedAt = askedAt - age }
+        if self.isLog, !self.awaitsPartition, let age { self.confirmedAt = askedAt - age }
         self.unreadSplits.removeAll(keepingCapacity: true)
+        self.laggingSplits.removeAll(keepingCapacity: true)
         self.updateGaps()
         var lag: Int64 = 0
         var silent = SilentSplits()
@@ -243,6 +250,7 @@ final class MessageStreamInput: StreamInput {
             let end = self.reader.endPosition(of: index)
             let behind = end.map { $0 - self.splits[index].position }
             lag += max(0, behind ?? 0)
+            if behind ?? 1 > 0 { self.laggingSplits.append(index) }
             if behind ?? 1 > 0 || age == nil && self.splits[index].position > 0 { self.unreadSplits.append(index) }
             if self.splits[index].gap > 0 { self.hasTransactions = true }
             let silence = self.idleness.silence(of: index, isAtEnd: behind.map { $0 <= 0 } ?? false)
