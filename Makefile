@@ -126,7 +126,7 @@ test-phases:
 	@scripts/overlap 'test-broker $(DURING_BUILD)' '-o setup build'
 	@status=0; \
 	scripts/overlap '-o setup build-tests' '-k $(BUILT) test-scripts test-end-to-end $(DURING_COMPILATION)' || status=$$?; \
-	((status == 3)) || $(SUBMAKE) -k $(BUILT) -o build-tests -o simulator test-unit test-custom $(AFTER_COMPILATION); \
+	((status == 3)) || $(SUBMAKE) -k $(BUILT) -o build-tests -o simulator test-unit test-models $(AFTER_COMPILATION); \
 	exit $$status
 
 test-unit: test-broker build-tests ## Run only the Swift tests (FILTER, DEPTH and WEIR_BUILD as for test)
@@ -135,6 +135,14 @@ test-unit: test-broker build-tests ## Run only the Swift tests (FILTER, DEPTH an
 PYTHON_FILTER = $(ALLOW_EMPTY) $(if $(FILTER),-k '$(FILTER)')
 test-scripts:
 	PYTHONPATH=scripts scripts/run-unittests Tests/Scripts $(PYTHON_FILTER)
+
+.PHONY: test-scenarios test-models
+test-scenarios: simulator ## Run the fixed scenarios of the simulation of streams and views (FILTER=Failpoints)
+	WEIR_SIMULATOR=$(OUTPUT)/release/simulatelife PYTHONPATH=scripts scripts/run-unittests Tests/Scenarios $(PYTHON_FILTER)
+
+# The scenarios only compute, so they use the processor time that the contract leaves.
+test-models: build-tests
+	@scripts/overlap '-o simulator test-scenarios' '-o build-tests test-custom'
 
 .PHONY: test-target
 test-target: setup ## Run the tests of one target in an incremental debug build (NAME=RaftCore FILTER='part of a test name')
@@ -277,7 +285,7 @@ FIRST_STEPS := test-scripts verify-unit
 SERIAL_STEPS := test-end-to-end test-jobs check-sql check-avro check-sql-memory chaos-sql verify-sql-crashes \
 	verify-changes-memory $(SERIAL_PARTS:%=verify-part-%)
 SERIAL_STEPS += test-custom verify-upgrade verify-part-simulation verify-new-seeds verify-fuzz verify-view-goals verify-waiting-join
-SERIAL_STEPS += verify-simulated-lives
+SERIAL_STEPS += test-scenarios verify-simulated-lives
 
 RELEASED := $(abspath $(or $(WEIR_RELEASED),.build-released/$(RELEASED_COMMIT)/weir))
 QUICK_FUZZ := FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)'

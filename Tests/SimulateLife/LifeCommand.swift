@@ -16,6 +16,12 @@ struct LifeCommand: ParsableCommand {
     @Option(help: "The kind of pipeline, instead of the one that the seed chooses.")
     var shape: LifePlan.Shape?
 
+    @Option(help: "The shape, language, operation, source, sink and number of workers of a fixed scenario.")
+    var pipeline: String?
+
+    @Option(name: .customLong("step"), help: "A step of the fixed scenario.")
+    var steps: [String] = []
+
     @Option(help: "The commit whose fault is restored.")
     var fault: String?
 
@@ -45,12 +51,14 @@ struct LifeCommand: ParsableCommand {
         let fault = self.fault.flatMap(RestoredFault.init)
         guard fault?.rawValue == self.fault else { throw ValidationError("the fault is unknown; --list prints all") }
         var plan = LifePlan(seed: self.seed, shape: self.shape)
+        if let pipeline { plan = try LifePlan(pipeline: pipeline, steps: self.steps) }
         if let kept = self.events?.split(separator: ",") { plan.events.removeAll { !kept.contains("\($0.number)") } }
         World.write(["plan": ["\(plan)"], "events": plan.events.map(\.description)].json)
         let world = World(plan, seed: self.seed, isVerbose: self.verbose)
         world.kernel.restoredFault = fault
         if self.trace { world.kernel.scheduler.trace = World.write }
         Self.watch(world.kernel.scheduler)
+        if self.pipeline != nil { Scenario(Life(world)).run(self.steps) }
         Life(world).run()
     }
 
