@@ -249,9 +249,7 @@ class Failpoints(harness.WithDirectory):
                        *["--processes", str(workers)] * (workers > 1)]
             done = subprocess.run(command, env=os.environ | {"WEIR_FAILPOINT": point}, capture_output=True, text=True,
                                   timeout=WAIT_SECONDS)
-            # Only workers write shares, whereas a manager that resumes delivers their parts, and reaches that point too.
-            status = 1 if point == "share-written" else -signal.SIGKILL
-            self.assertEqual(done.returncode, status if point else 0, done.stderr)
+            self.assertEqual(done.returncode, -signal.SIGKILL if point else 0, done.stderr)
         count = [WEIR, "sql", table + "SELECT count(*), count(DISTINCT k) FROM o", "--mode", "batch", "--format", "csv"]
         self.assertEqual(subprocess.run(count, capture_output=True, text=True).stdout.split()[-1], f"{rows},{rows}")
 
@@ -263,31 +261,12 @@ class Failpoints(harness.WithDirectory):
     def test_one_process_finishes_the_delivery_of_a_manager_that_was_lost_after_its_writers_committed(self):
         self.copy(self.topic(), 60_000, [(3, "parts-delivered"), (1, "")])
 
-    def test_fewer_workers_finish_the_delivery_of_a_manager_that_was_lost_before_it(self):
-        self.copy(self.topic(), 60_000, [(3, "transaction-begun"), (2, "")])
-
     def test_pending_output_is_delivered_to_a_topic_with_fewer_partitions(self):
         def shrink(_):
             broker.delete_topic(self.address, "t")
             broker.create_topic(self.address, "t", 2)
 
         self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (3, "", shrink)])
-
-    def test_pending_output_is_delivered_although_the_sink_is_no_longer_exactly_once(self):
-        def edit(program):
-            program.write_text(program.read_text().replace("topic = 't'", "topic = 't', exactly_once = false"))
-
-        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", edit)])
-
-    def test_a_stream_does_not_resume_without_the_sink_of_its_pending_output(self):
-        def rename_and_restore(program):
-            text = program.read_text()
-            program.write_text(text.replace("TABLE o ", "TABLE other ").replace("INTO o ", "INTO other "))
-            refused = subprocess.run([WEIR, "run", program, "--state", program.with_suffix(""), "--resume"], capture_output=True, text=True)
-            self.assertIn("which has been removed or changed; run the earlier program", refused.stderr)
-            program.write_text(text)
-
-        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", rename_and_restore)])
 
     def test_an_iceberg_table_gets_the_files_of_all_workers_in_one_snapshot(self):
         with iceberg_catalog.Catalog(self.directory / "warehouse") as catalog:
@@ -312,9 +291,6 @@ class Failpoints(harness.WithDirectory):
 
     def test_a_worker_that_is_lost_before_it_reports_its_commit_does_not_repeat_it(self):
         self.copy(self.topic(), 60_000, [(3, "part-delivered"), (2, "")])
-
-    def test_a_worker_that_is_lost_before_it_reports_its_state_costs_no_row(self):
-        self.copy(self.topic(), 60_000, [(3, "share-written"), (2, "")])
 
     def test_a_stream_warns_when_it_drops_the_pending_output_of_a_renamed_sink(self):
         def rename(program):

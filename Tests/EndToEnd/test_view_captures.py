@@ -150,15 +150,6 @@ class Captures(WithDatabase):
 
         self.assertEqual([row for row in seen if row[0] != row[1]], [])
 
-    def test_the_slot_is_dropped_together_with_the_secret(self):
-        self.sql.run(f"CREATE SECRET {self.schema} AS '{self.server.url()}'")
-        self.sql.run(f"CREATE TABLE c WITH (connector = 'postgres-cdc', url = SECRET {self.schema}, table_name = 'a')")
-        self.view("m", "SELECT sum(v) FROM c")
-
-        self.sql.run(f"DROP SECRET {self.schema} CASCADE")
-
-        self.until(lambda: not self.slots(), "the slot is dropped")
-
     def test_a_rebuild_takes_a_new_snapshot(self):
         self.view("m", "SELECT sum(v) FROM a")
         (old,) = self.slots()

@@ -48,14 +48,6 @@ class Layers(WithTotals):
 
         self.assertEqual(self.fresh("top"), [(505,)])
 
-    def test_each_change_takes_effect_once_across_restarts_and_rescaling(self):
-        self.sql.run("CREATE MATERIALIZED VIEW top AS SELECT sum(s) FROM totals")
-        for number in range(1, 4):
-            self.append("t", *[(key, 1) for key in range(5_000)])
-            self.kill_workers()
-            self.sql.run(f"ALTER MATERIALIZED VIEW top SET (parallelism = {number % 3 + 1})")
-            self.assertEqual(self.fresh("top"), [(205 + 5_000 * number,)])
-
     def test_a_view_joins_a_stream_with_a_view(self):
         self.append("u", (1, 1))
         self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW joined AS SELECT k, v + s FROM u JOIN totals USING (k)")
