@@ -3,7 +3,8 @@ import Testing
 
 /// The supervisor's decisions, applied to real directories of shares on simulated disks.
 @Suite struct ShareSimulationTests {
-    @Test(arguments: Seeds.first(12))
+    /// The next test checks the first three seeds.
+    @Test(arguments: Array(Seeds.first(12).dropFirst(3)))
     func `the logged checkpoint is restored whole after any losses, and no obsolete file remains`(seed: UInt64) throws {
         var world = SharingWorld(seed: seed)
 
@@ -19,6 +20,7 @@ import Testing
         for seed in 0..<UInt64(3) {
             var world = SharingWorld(seed: seed)
             try world.run()
+            #expect(world.problem == nil, "seed \(seed): \(world.problem ?? "")")
             events.formUnion(world.events)
         }
 
