@@ -54,7 +54,7 @@ final class Life {
         self.feed = Feed(world)
     }
 
-    func run() -> Never {
+    func start() {
         self.pipeline.deploy()
         self.expectProgress()
         self.world.spawn {
@@ -63,6 +63,10 @@ final class Life {
                 self.world.pause(self.world.plan.shape == .views ? 500 : 3_000)
             }
         }
+    }
+
+    func run() -> Never {
+        self.start()
         let joins = self.world.plan.events.compactMap { event in
             event.time.map { time in
                 self.world.spawn {
@@ -90,7 +94,7 @@ final class Life {
         }
     }
 
-    private func expectRecovery() {
+    func expectRecovery() {
         self.expectProgress()
         self.world.expect("the warnings and files of ended problems disappear", problem: self.pipeline.leftover)
     }
@@ -101,7 +105,7 @@ final class Life {
         return SplitMix64(seed: event.seed)
     }
 
-    private func perform(_ event: Event) {
+    func perform(_ event: Event) {
         var random = self.begin(event)
         if self.faults.perform(event.kind, &random) { return }
         switch event.kind {
@@ -134,7 +138,7 @@ final class Life {
         }
     }
 
-    private func experiment(_ event: Event) {
+    func experiment(_ event: Event) {
         var random = self.begin(event)
         switch event.kind {
         case .watchOutage, .restartInOutage:
