@@ -277,7 +277,7 @@ verify:          ## Run the CI checks: make test, linters, 80 s of simulation, a
 # The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
 # The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
 REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
-	sql-process health separate-disks)
+	sql-process health separate-disks unusable-nodes tolerated-faults)
 SERIAL_PARTS := connectors jobs soak
 PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
 	verify-life verify-compatibility check-sql-clients
@@ -334,7 +334,8 @@ verify-waiting-join: build
 verify-remainder: $(REMAINDER) verify-sql-crashes verify-changes-memory
 $(REMAINDER) verify-sql-crashes verify-changes-memory: build test-broker
 
-verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes verify-separate-disks:
+verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes verify-separate-disks \
+		verify-unusable-nodes verify-tolerated-faults:
 	$(LONG_TESTS) -k test_$(subst -,_,$(@:verify-%=%))
 
 verify-sql-process:
@@ -582,8 +583,8 @@ check-aging: build ## Check that a node's disk and memory level off during 20,00
 	scripts/check-aging $(WEIR)
 
 bench-kafka: build test-broker ## Benchmark the throughput and latency of Kafka-to-Kafka streams (FILTER=latency selects rows)
-	@scripts/setup --bench
-	scripts/bench-kafka $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+	@scripts/setup --bench --kafka-client
+	.build/kafka-client/bin/python scripts/bench-kafka $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
 bench: build     ## Benchmark Weir against the reference programs (FILTER=word-count selects rows)
 	@scripts/setup --bench

@@ -17,9 +17,6 @@ final class ClusterStreams: Pipeline {
     private var isEditPending = false
     private var isEdited: Bool { self.last.isEdited }
 
-    /// Whether the second job has reported that it dropped late records.
-    private var hasLateRecords = false
-
     init(_ life: Life) {
         let (world, plan) = (life.world, life.world.plan)
         self.life = life
@@ -118,16 +115,13 @@ final class ClusterStreams: Pipeline {
         }
         let entries = program.sink == .map ? self.cluster.get("/v1/maps/out", as: Page.self)?.items : nil
         let rows = entries?.map(\.value) ?? program.rows
-        if let wrong = self.expectation(of: program).wrongRow(in: rows), !self.mayDropRecords(program),
+        if let wrong = self.expectation(of: program).wrongRow(in: rows),
             !self.life.hasEnded
         {
             self.world.violate("no row is wrong or repeated", wrong)
         }
         return rows
     }
-
-    /// Returns whether the input of a program can be out of order, in which case its status must report any loss.
-    private func mayDropRecords(_ program: StreamProgram) -> Bool { program.inputs == ["mid"] }
 
     func missingOutput(upTo burst: Int) -> String? {
         var problems: [String] = []
@@ -142,12 +136,6 @@ final class ClusterStreams: Pipeline {
             }
             let (rows, expectation) = (self.checkedRows(of: program), self.expectation(of: program))
             var problem = expectation.wrongRow(in: rows) ?? expectation.missingRows(in: rows, upTo: burst)
-            if self.mayDropRecords(program), job.health?.warnings.contains(where: { $0.kind == .lateRecords }) == true {
-                self.hasLateRecords = true
-                self.world.reached.insert("late records in a chain")
-                if rows.contains(where: { expectation.bursts[$0] ?? 0 >= burst }) { problem = nil }
-            }
-            if Set(rows).count < rows.count { problem = "a row appears twice" }
             if rows.isEmpty { problem = "there is no output" }
             if let problem { problems.append("\(problem); \(job.id) has \(job.health.json)") }
         }
@@ -155,6 +143,7 @@ final class ClusterStreams: Pipeline {
     }
 
     func leftover() -> String? {
+        for program in self.programs { program.checkOrder() }
         // The next attempt of a job may be the one that a fault has already doomed.
         if let missing = self.missingOutput(upTo: 0) { return missing }
         guard let jobs = self.cluster.jobs?.filter({ !$0.hasEnded }), jobs.count == self.programs.count else {
@@ -162,7 +151,7 @@ final class ClusterStreams: Pipeline {
         }
         var lasting: [HealthWarning.Kind] =
             self.isEdited || self.world.hasLostCounts ? [.changedDefinitions, .mismatch] : []
-        lasting += (self.hasLateRecords ? [.lateRecords] : []) + (self.world.plan.skipsErrors ? [.rejectedRecords] : [])
+        lasting += self.world.plan.skipsErrors ? [.rejectedRecords] : []
         for job in jobs {
             self.checkStatus(of: job)
             guard let health = job.health, job.isStopping != true else { return "\(job.id) is not running" }

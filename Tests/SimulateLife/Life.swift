@@ -110,6 +110,11 @@ final class Life {
         if self.faults.perform(event.kind, &random) { return }
         switch event.kind {
         case .addPartition: self.feed.addPartition(to: "in")
+        case .blockPartition:
+            let partition = random.next(in: 0..<self.feed.partitionCounts["in", default: 1])
+            self.world.broker.change { $0.block("in", partition: partition, by: "\(event.number)", true) }
+            self.world.pause(random.next(in: 3_000..<15_000))
+            self.world.broker.change { $0.block("in", partition: partition, by: "\(event.number)", false) }
         case .addField:
             self.feed.addedFieldCount += 1
             self.world.database.change { $0.addColumn("added\(self.feed.addedFieldCount)", .bigint, to: "a") }

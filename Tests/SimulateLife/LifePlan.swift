@@ -8,7 +8,7 @@ enum EventKind: String, CaseIterable {
     case scarceMemory, killSQLProcess
 
     // Changes in the external systems.
-    case addPartition, expireInput, addField, moveOutput, loseSlot
+    case addPartition, blockPartition, expireInput, addField, moveOutput, loseSlot
 
     // Commands, which the operator runs one at a time.
     case replace, rescale, stopAndResume, savepoint, editSource, editSink, refresh, rebuild, addView
@@ -73,7 +73,7 @@ struct LifePlan: CustomStringConvertible {
         self.sink = shape == .views ? .view : random.pick([.topic, .topic, other])
         self.workerCount = random.pick([1, 1, 2, 2, 3, 4])
         self.nodeCount = shape == .local ? 1 : random.pick([3, 3, 3, 4])
-        self.intervalMilliseconds = random.pick([500, 1_000, 1_000, 2_000, 2_000, nil])
+        self.intervalMilliseconds = random.pick([500, 1_000, shape == .views ? 2_000 : 10_000, 2_000, nil, nil])
         self.skipsErrors = shape == .job && random.chance(percent: 30)
         self.preemptionPerMille = random.pick([0, 2, 10])
         self.timerMilliseconds = random.pick([0, 25, 25, 50, 50, 50, 50, 50])
@@ -102,7 +102,7 @@ struct LifePlan: CustomStringConvertible {
             .killWorker, .killAtStart, .killAtFailpoint, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
             .fillDisk, .outage, .loseResponses, .addField, .rescale,
         ]
-        kinds += self.source == .topic ? [.addPartition] : [.loseSlot]
+        kinds += self.source == .topic ? [.addPartition, .blockPartition, .blockPartition] : [.loseSlot]
         kinds +=
             self.shape == .views ? [.refresh, .rebuild, .addView, .killSQLProcess] : [.expireInput, .stopAndResume]
         if self.sink == .bucket { kinds.append(.moveOutput) }

@@ -91,6 +91,7 @@ final class LocalStream: Pipeline {
     }
 
     func leftover() -> String? {
+        self.program.checkOrder()
         guard let health = self.health else { return "weir why gives no health" }
         if self.program.isEdited { return health.leftover(except: [.changedDefinitions, .mismatch]) }
         return health.leftover() ?? health.warnings.first { $0.kind == .mismatch }?.line

@@ -104,6 +104,7 @@ final class StreamProgram {
     }
 
     private var sql: String {
+        let delay = self.inputs == ["mid"] ? " - INTERVAL '2 s'" : ""
         let (columns, query) =
             switch self.operation {
             case .copy: ("id BIGINT, k TEXT, ts BIGINT, v BIGINT", "SELECT id, k, ts, v FROM i")
@@ -125,7 +126,7 @@ final class StreamProgram {
                 "connector = 'model-topic', topic = '\(self.output)', format = 'json', exactly_once = \(self.isExactlyOnce)"
             }
         return """
-            CREATE TABLE i (id BIGINT, k TEXT, ts BIGINT, v BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t)
+            CREATE TABLE i (id BIGINT, k TEXT, ts BIGINT, v BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t\(delay))
               WITH (connector = 'model-topic', topic = '\(self.inputs.joined(separator: ";"))', format = 'json'
                 \(self.world.plan.skipsErrors ? ", on_error = 'skip'" : ""));
             CREATE TABLE \(self.sinkName) (\(columns)) WITH (\(sink));
@@ -151,6 +152,24 @@ final class StreamProgram {
             guard let row = bytes.decoded(as: Row.self) else { self.world.violate("the output is JSON", bytes.text) }
             self.decoded[bytes] = row
             return row
+        }
+    }
+
+    /// Checks that a reader of an unedited copy needs no more than the default watermark delay.
+    func checkOrder() {
+        struct Timed: Decodable { let ts: Int64 }
+        guard self.operation == .copy, !self.isEdited else { return }
+        for messages in self.world.broker.current.committed(self.output) {
+            var newest: Int64 = 0
+            for message in messages {
+                let time = message.value?.decoded(as: Timed.self)?.ts ?? newest
+                newest = max(newest, time)
+                guard newest - time > 2_000 else { continue }
+                self.world.violate(
+                    "exactly-once output is in order",
+                    "\(message.text ?? "") follows a record at \(newest)"
+                )
+            }
         }
     }
 

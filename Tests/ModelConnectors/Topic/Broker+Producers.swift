@@ -51,6 +51,13 @@ extension Broker {
         }
     }
 
+    /// Hides the later records of a partition behind an open transaction of another client while `isBlocked` is true.
+    package mutating func block(_ topic: String, partition: Int, by id: String, _ isBlocked: Bool) {
+        guard let end = self.topics[topic]?[partition].end else { return }
+        self.topics[topic]?[partition].entries.append(nil)
+        self.topics[topic]?[partition].uncommitted[id] = isBlocked ? [end] : nil
+    }
+
     mutating func fence(_ session: Session) {
         let epochs = self.producers[session.id]?.epochs ?? []
         guard !epochs.contains(session.epoch) else { return }

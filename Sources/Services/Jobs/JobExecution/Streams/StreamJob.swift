@@ -128,7 +128,7 @@ package final class StreamJob: Sendable {
         }
         if let longest = intervals.max() { paced.checkpoints.interval = longest }
         self.deliversPromptly =
-            options.requestedInterval == nil && intervals.isEmpty
+            options.requestedInterval == nil && CheckpointFormats.hasSections && intervals.isEmpty
             && !endpoints.sinks.contains {
                 $0.sink.capabilities.writesFiles && ![.deadLetters, .late].contains($0.name)
             }
