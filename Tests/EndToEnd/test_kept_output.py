@@ -83,7 +83,7 @@ class KeptOutput(topic_streams.WithTopics):
 
     def test_verify_includes_it(self):
         self.stop()
-        self.assertIn("6 rows", self.verify())
+        self.assertIn("6 expected, 0 missing", self.verify())
 
     def test_a_sink_that_becomes_at_least_once_receives_it(self):
         self.stop()

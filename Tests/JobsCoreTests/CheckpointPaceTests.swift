@@ -33,11 +33,20 @@ import Testing
         #expect(intervals.last == expected)
     }
 
+    @Test func `frequent checkpoints are traced every two seconds after the first twenty`() {
+        var sampler = CheckpointSampler()
+
+        let count = (0..<600).count { sampler.admits(now: Int64($0) * 100) }
+
+        #expect(count == 50)
+    }
+
     @Test func `a hold lengthens only the next interval of its job`() {
         var streams = BusyStreams()
+        _ = streams.noteCommit(job: 1, stream: "s", now: 0)
         streams.hold(job: 1, interval: 10_000, now: 0)
 
-        let intervals = [(2, 50), (1, 100), (1, 10_100)].map { streams.noteCommit(job: $0, stream: "s", now: $1) }
+        let intervals = [(2, 50), (1, 100), (1, 200)].map { streams.noteCommit(job: $0, stream: "s", now: $1) }
 
         #expect(intervals == [50, 10_000, 50])
     }

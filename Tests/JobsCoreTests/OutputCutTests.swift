@@ -28,14 +28,15 @@ import Testing
         #expect(cut.decide(input, barriers: barriers, keptBytes: 0) == expected)
     }
 
-    @Test func `output waits for a split for as long as it advances, and warns once`() {
+    @Test func `output waits for two minutes after the last delivery, and warns once`() {
         var cut = self.live()
         let steps: [(now: Int64, unread: Int64)] = [
             (10, 0), (500, 1), (619, 1), (620, 1), (630, 2), (640, .max), (650, 0),
         ]
 
         let decisions = steps.map {
-            cut.decide(InputFrontier(unreadTime: $1), barriers: $0 * 1_000...$0 * 1_000, keptBytes: 1)
+            if $0 == 500 { cut.noteDelivery() }
+            return cut.decide(InputFrontier(unreadTime: $1), barriers: $0 * 1_000...$0 * 1_000, keptBytes: 1)
         }
 
         #expect(

@@ -115,6 +115,7 @@ struct SavepointCommand: ToolCommand {
                     // If the checkpoint was deleted during the copy, there is a newer one to try.
                     guard try store.list().numbers.last != number else { throw error }
                     problem = error
+                    store.requestHold()
                 }
             }
             throw problem ?? .state("cannot create a savepoint: every checkpoint was deleted while it was being copied")

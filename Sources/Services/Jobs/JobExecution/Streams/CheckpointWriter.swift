@@ -69,6 +69,12 @@ final class CheckpointWriter: Sendable {
         }
     }
 
+    /// Removes what a failed checkpoint has written, which may have filled the disk.
+    func abandon(_ number: Int64) {
+        self.thread.post { self.members?.files?.abandon(number) }
+        self.remove(number)
+    }
+
     func remove(_ number: Int64) {
         self.thread.post {
             Failpoint.removalBegun.reach()

@@ -57,7 +57,7 @@ extension StreamRunner {
         self.ledger.abandon(number)
         self.worker.settle(number, isStored: false)
         self.settledSplits.settle(number, isStored: false)
-        self.writer?.remove(number)
+        self.writer?.abandon(number)
         self.job.state.withLock { state in
             state.metrics.abandonedCheckpoints += 1
             state.spans.end(checkpoint: number, failure: "the checkpoint was abandoned: \(reason.rawValue)")

@@ -1,4 +1,6 @@
 internal import CoreTypes
+internal import JobsCore
+internal import Platform
 internal import Telemetry
 internal import WorkerService
 
@@ -10,6 +12,8 @@ struct StreamSpans {
     private var stream: OpenSpan?
     private var subtasks: [StreamSubtaskID: OpenSpan] = [:]
     private var checkpoints: [Int64: Checkpoint] = [:]
+
+    private var sampler: CheckpointSampler = CheckpointSampler()
 
     private struct Checkpoint {
         let whole: OpenSpan
@@ -47,7 +51,9 @@ struct StreamSpans {
     // MARK: Checkpoints
 
     mutating func begin(checkpoint number: Int64) {
-        guard let whole = self.stream?.begin("checkpoint \(number)") else { return }
+        guard self.sampler.admits(now: SystemMonotonicClock().milliseconds),
+            let whole = self.stream?.begin("checkpoint \(number)")
+        else { return }
         self.checkpoints[number] = Checkpoint(whole: whole, step: whole.begin("gather state"))
     }
 
@@ -62,7 +68,10 @@ struct StreamSpans {
     func parent(checkpoint number: Int64) -> OpenSpan? { self.checkpoints[number]?.whole }
 
     mutating func end(checkpoint number: Int64, bytes: Int64? = nil, failure: String? = nil) {
-        guard let checkpoint = self.checkpoints.removeValue(forKey: number) else { return }
+        guard let checkpoint = self.checkpoints.removeValue(forKey: number) else {
+            if failure != nil { self.stream?.begin("checkpoint \(number)").end(failure: failure) }
+            return
+        }
         checkpoint.step.end(failure: failure)
         if let bytes { checkpoint.whole["weir.bytes"] = .number(bytes) }
         checkpoint.whole.end(failure: failure)

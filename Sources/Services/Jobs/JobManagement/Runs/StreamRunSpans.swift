@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import JobsCore
+internal import Platform
 internal import Telemetry
 
 /// The trace spans recorded by the manager of a streaming program.
@@ -8,6 +9,7 @@ internal import Telemetry
 struct StreamRunSpans {
     private let run: OpenSpan
     private var worker: OpenSpan?
+    private var sampler: CheckpointSampler = CheckpointSampler()
     private var incarnation = 0
     private var checkpoints: [String: OpenSpan] = [:]
 
@@ -33,6 +35,7 @@ struct StreamRunSpans {
     mutating func note(_ input: StreamSupervisor.Input) {
         switch input {
         case .published(let checkpoint, _):
+            guard self.sampler.admits(now: SystemMonotonicClock().milliseconds) else { return }
             self.checkpoints[Self.name(checkpoint)] = self.worker?.begin(
                 "keep checkpoint \(checkpoint.number) of \(checkpoint.stream)"
             )

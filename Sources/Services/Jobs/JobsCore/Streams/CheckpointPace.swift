@@ -53,24 +53,40 @@ package struct BusyStreams: Sendable {
     private static let intervalLimit: Int64 = 4_000
 
     /// The intervals that readers have requested for the next checkpoints of jobs.
-    private var holds: [UInt64: (interval: Int64, end: Int64)] = [:]
+    private var holds: [UInt64: (interval: Int64, moment: Int64)] = [:]
     private var commits: [Stream: (moment: Int64, isBusy: Bool)] = [:]
 
     package init() {}
 
-    /// Makes the checkpoints that a job commits during the next second last for `interval`.
+    /// Makes the next checkpoint of each of a job's busy streams last for `interval`.
     package mutating func hold(job: UInt64, interval: Int64, now: Int64) {
-        self.holds = self.holds.filter { now < $0.value.end }
-        self.holds[job] = (interval, now + 1_000)
+        self.holds = self.holds.filter { now - $0.value.moment < Self.spanMilliseconds }
+        self.holds[job] = (interval, now)
     }
 
     /// Records a commit, and returns the least interval until the stream's next early checkpoint.
     package mutating func noteCommit(job: UInt64, stream: String, now: Int64) -> Int64 {
         self.commits = self.commits.filter { now - $0.value.moment < Self.spanMilliseconds }
         let key = Stream(job: job, name: stream)
+        let held = self.holds[job].flatMap { $0.moment >= self.commits[key]?.moment ?? .max ? $0.interval : nil } ?? 0
         self.commits[key] = (now, self.commits[key] != nil)
         let count = Int64(self.commits.count { $0.value.isBusy || $0.key == key })
-        let held = self.holds[job].map { now < $0.end ? $0.interval : 0 } ?? 0
         return max(held, min(count * count * Self.stepMilliseconds, Self.intervalLimit))
+    }
+}
+
+/// The choice of the checkpoints that are traced, because frequent ones would displace all other spans of their job.
+package struct CheckpointSampler: Sendable {
+    private static let burstLimit: Int64 = 20
+    private static let periodMilliseconds: Int64 = 2_000
+
+    private var fullAt: Int64 = .min
+
+    package init() {}
+
+    package mutating func admits(now: Int64) -> Bool {
+        guard self.fullAt < now + Self.burstLimit * Self.periodMilliseconds else { return false }
+        self.fullAt = max(self.fullAt, now) + Self.periodMilliseconds
+        return true
     }
 }

@@ -35,7 +35,7 @@ package struct OutputCut: Sendable {
     /// How long the confirmed end of a split stays valid, which is less than the default watermark delay.
     private static let evidenceLifetime: Int64 = 1_200
 
-    /// How long output waits for a split that does not advance, and how much of it may wait.
+    /// How long output waits while nothing is delivered, and how much of it may wait.
     private static let stallLimit: Int64 = 120_000
     private static let bytesLimit: Int64 = 2 << 30
     private static let historyLimit: Int = 1_024
@@ -43,8 +43,8 @@ package struct OutputCut: Sendable {
     /// The newest event time of the output at earlier moments, oldest first.
     private var history: [(moment: Int64, newest: Int64)] = []
 
-    /// The highest cut since all output was last delivered, and the moment at which it was reached.
-    private var reached: (cut: Int64, moment: Int64)?
+    /// The moment since which output has been kept and none has been delivered.
+    private var stalledAt: Int64?
 
     /// Whether the current backlog has exceeded a limit, so that keeping more output cannot restore the order.
     private var isExhausted: Bool = false
@@ -60,6 +60,8 @@ package struct OutputCut: Sendable {
         self.history.append((now, newest))
     }
 
+    package mutating func noteDelivery() { self.stalledAt = nil }
+
     /// Decides about a checkpoint whose output has been noted.
     ///
     /// Every source sent its barrier at some moment in `barriers`. `keptBytes` is what the previous checkpoint keeps.
@@ -71,16 +73,13 @@ package struct OutputCut: Sendable {
             cut = min(cut, self.history.last { $0.moment <= validUntil }?.newest ?? .min)
         }
         guard self.newest > cut else {
-            (self.reached, self.isExhausted) = (nil, false)
+            (self.stalledAt, self.isExhausted) = (nil, false)
             return .deliverAll
         }
         guard !self.isExhausted else { return .deliverAll }
-        let reached =
-            self.reached.flatMap { $0.cut >= cut && keptBytes > 0 ? $0 : nil } ?? (
-                cut: cut, moment: barriers.upperBound
-            )
-        self.reached = reached
-        self.isExhausted = keptBytes >= Self.bytesLimit || barriers.upperBound - reached.moment >= Self.stallLimit
+        let since = keptBytes > 0 ? self.stalledAt ?? barriers.upperBound : barriers.upperBound
+        self.stalledAt = since
+        self.isExhausted = keptBytes >= Self.bytesLimit || barriers.upperBound - since >= Self.stallLimit
         return self.isExhausted ? .deliverOutOfOrder : .deliver(through: cut)
     }
 }

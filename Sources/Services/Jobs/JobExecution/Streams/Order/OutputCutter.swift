@@ -74,7 +74,9 @@ final class OutputCutter: Sendable {
         let divided = self.division.map { DividedOutboxWriter($0, disk: LocalDisk(), label: label, after: number - 1) }
         let due = OutboxWriter(disk: LocalDisk(), directory: self.directory, label: label, divided: divided)
         defer { due.close() }
-        var filter = DueFilter(kept, cut: order.cut, memoryBytes: self.memoryBytes)
+        // The records of an earlier layout leave together, because any other writer may now have their keys.
+        let cut = kept.age > 0 && order.cut > .min ? .max : order.cut
+        var filter = DueFilter(kept, cut: cut, memoryBytes: self.memoryBytes)
         let divide = { (blob: StateBlobWriter?) in
             let receive = { (block: OutputBlock) in
                 let chunk = filter.divide(block)
@@ -84,7 +86,7 @@ final class OutputCutter: Sendable {
             try sequence.kept?.read(in: order.previous, of: source, receive)
             for token in sequence.tokens { try self.read(token, receive) }
         }
-        if order.cut == .max {
+        if cut == .max {
             try divide(nil)
         } else {
             let blob = try store.writeBlob(of: kept.owner, checkpoint: number, isSavepoint: manifest.isSavepoint) {

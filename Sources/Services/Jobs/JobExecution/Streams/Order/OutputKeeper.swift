@@ -43,6 +43,7 @@ struct OutputKeeper: Sendable {
 
     mutating func noteStored(_ manifest: CheckpointManifest) {
         (self.previous, self.committed) = (manifest.onlyKeptOutput, manifest.number)
+        for sink in self.cuts.keys where !manifest.tokens(of: sink).isEmpty { self.cuts[sink]?.noteDelivery() }
     }
 
     /// Returns the event time up to which a checkpoint delivers a sink's output.
@@ -59,8 +60,8 @@ struct OutputKeeper: Sendable {
             return earlier.contains { $0.newest > cut } ? .min : cut
         case .deliverOutOfOrder:
             let text =
-                "\(self.job.stream.name) cannot keep its output until all splits have caught up, because one has not "
-                + "advanced for two minutes or 2 GiB are waiting; a job that reads the output may drop records as late"
+                "\(self.job.stream.name) cannot keep its output until all splits have caught up, because none was "
+                + "delivered for two minutes or 2 GiB are waiting; a job that reads the output may drop records as late"
             self.job.warnings.report(HealthWarning(.watermark, .warning, text))
             return .max
         }
@@ -94,9 +95,8 @@ struct OutputKeeper: Sendable {
 
     private func orders(_ delivery: OutboxDelivery, cut: Int64, _ manifest: CheckpointManifest) -> [CutOrder] {
         let outputs = manifest.deliveries.filter { $0.sink == delivery.sink.rawValue }
-        let share = delivery.divided?.division?.partitioning == nil ? nil : self.job.members?.share
         let places = Dictionary(outputs.map { ($0.subtask, DividedFileName($0.token)?.worker ?? 0) }) { $1 }
-        let place = { (writer: Int) in places[writer] ?? share?.place(of: writer % manifest.parallelism) ?? 0 }
+        let place = { (writer: Int) in places[writer] ?? 0 }
         let previous = self.previous ?? manifest.blank
         return (0..<(self.job.members?.share.counts.count ?? 1)).map { index in
             var order = CutOrder(sink: delivery.sink, cut: cut, pending: manifest.blank, previous: previous.blank)
