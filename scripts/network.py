@@ -92,5 +92,7 @@ class Network:
     def close(self):
         """Everything must have ended that runs on its machines."""
         for machine in self.machines:
+            # A closing socket can keep its namespace, and therefore the name of its link, for minutes.
+            subprocess.run(["ip", "link", "del", f"{self.name}n{machine}"], capture_output=True)
             subprocess.run(["ip", "netns", "del", self.space(machine)], capture_output=True)
         subprocess.run(["ip", "link", "del", self.name], capture_output=True)

@@ -20,7 +20,7 @@ extension ClusterStreams {
         case .fenceLate: self.fenceLate()
         case .recreateOutput:
             self.life.hasEnded = true
-            self.world.broker.change { $0.recreate(self.last.output) }
+            self.last.recreateOutput()
             self.life.expectStatus([.lostOutput], cause: "recreated")
         default: preconditionFailure("\(kind) does not apply to a job")
         }

@@ -47,7 +47,7 @@ final class LocalStream: Pipeline {
             }
         case .recreateOutput:
             self.life.hasEnded = true
-            self.world.broker.change { $0.recreate(self.program.output) }
+            self.program.recreateOutput()
             self.life.expectStatus([.lostOutput], cause: "recreated")
         default:
             self.life.hosts.holding([self.machine]) {

@@ -155,6 +155,14 @@ final class StreamProgram {
         }
     }
 
+    /// Recreates the output topic once it has something to lose.
+    func recreateOutput() {
+        self.world.expect("the current topic gets output") {
+            self.world.broker.current.committed(self.output).joined().isEmpty ? "it is empty" : nil
+        }
+        self.world.broker.change { $0.recreate(self.output) }
+    }
+
     /// Checks that a reader of an unedited copy needs no more than the default watermark delay.
     func checkOrder() {
         struct Timed: Decodable { let ts: Int64 }
