@@ -7,6 +7,7 @@ import threading
 
 import harness
 import librdkafka
+import nodes
 import serving
 import topic_streams
 
@@ -79,6 +80,14 @@ class KeptOutput(topic_streams.WithTopics):
         job = self.keep("--drain", "--processes", "2")
         job.terminate()
         self.ended(job)
+        self.assertEqual(self.seconds(), [10, 16, 20, 40, 15, 60])
+
+    def test_a_job_of_a_cluster_delivers_it_before_it_finishes(self):
+        self.block()
+        node = nodes.Node(harness.WEIR, self.folder / "node").start()
+        self.addCleanup(node.stop)
+        (self.folder / "copy.sql").write_text(COPY)
+        self.weir("submit", "copy.sql", "--server", node.http, "-D", f"kafka.brokers={self.address}", "--until-idle", "1s", "--wait")
         self.assertEqual(self.seconds(), [10, 16, 20, 40, 15, 60])
 
     def test_verify_includes_it(self):

@@ -211,6 +211,8 @@ package final class StreamJob: Sendable {
         if case let count = self.state.withLock({ $0.keptCount }), count > 0 {
             let text =
                 "the checkpoint keeps \(count) records that are ahead of unread input, and a resumed run delivers them"
+            // The result of a cluster's job has its log, but not this note.
+            if self.options.locator != nil { self.warnings.log(text) }
             metrics.note = metrics.note.map { "\($0); \(text)" } ?? text
         }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }

@@ -47,7 +47,7 @@ package struct StreamOptions: Sendable {
     package var hasUpstream: @Sendable () -> Bool = { false }
 
     /// Returns whether all jobs of the program were asked to stop.
-    package var isProgramStopping: @Sendable () -> Bool = { false }
+    package var isProgramStopping: @Sendable () -> Bool = { true }
 
     /// Whether checkpointed state that no longer maps to an operator of the job may be dropped.
     package var allowsDrop = false

@@ -89,7 +89,7 @@ final class NodeMonitor: Sendable {
     }
 
     func present(_ nodes: [ReplicaID]) {
-        SilentPeers.keep(nodes, of: self.node)
+        SilentPeers.noteChange(from: self.state.withLock { $0.nodes }, to: nodes, of: self.node)
         self.state.withLock { state in
             state.nodes = nodes
             state.fitness.keep(nodes)
@@ -173,7 +173,8 @@ final class NodeMonitor: Sendable {
         for peer in peers {
             self.node.post { node in
                 node.ask(NodeRequest.slots.bytes, of: peer, .jobs, milliseconds: timeout) { result in
-                    let isSilent = (try? result.get()) == nil && self.state.withLock { $0.nodes.contains(peer) }
+                    guard self.state.withLock({ $0.nodes.contains(peer) }) else { return probe.add { _ in } }
+                    let isSilent = (try? result.get()) == nil
                     SilentPeers.note(peer, of: self.node, isSilent: isSilent, timeout: .milliseconds(timeout))
                     probe.add { if isSilent { $0.silentPeers.insert(peer.node) } }
                 }

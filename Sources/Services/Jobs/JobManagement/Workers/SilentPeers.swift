@@ -26,10 +26,16 @@ final class SilentPeers: Sendable {
         }
     }
 
-    /// Forgets the peers that are down, so that they can be read as soon as they return.
-    static func keep(_ peers: [ReplicaID], of node: ClusterNode) {
-        let key = node.configuration.directory
-        self.process.value.periods.withLock { $0[key] = $0[key]?.filter { peers.contains($0.key) } }
+    /// The time for which the reads that began before the loss of a peer could still be repeated.
+    private static let lossPeriod: Duration = .seconds(30)
+
+    /// Counts the peers that have just gone down as silent, and forgets those that have returned.
+    static func noteChange(from old: [ReplicaID], to new: [ReplicaID], of node: ClusterNode) {
+        let (now, key) = (SystemMonotonicClock().now, node.configuration.directory)
+        self.process.value.periods.withLock { periods in
+            periods[key] = periods[key]?.filter { $1.upperBound > now && (old.contains($0) || !new.contains($0)) }
+            for peer in old where !new.contains(peer) { periods[key, default: [:]][peer] = now..<now + self.lossPeriod }
+        }
     }
 
     static func error(for peer: ReplicaID, of node: ClusterNode) -> ClusterError? {

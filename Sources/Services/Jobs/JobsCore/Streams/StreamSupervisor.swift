@@ -428,9 +428,10 @@ package struct StreamSupervisor: Sendable {
             let count = self.budget.failureCount
             self.phase = .ended
             if let detail = self.failureDetail { return [.end(.failed, detail: detail)] }
-            let text =
-                "it was started \(count == 1 ? "once" : "\(count) times") without "
-                + "completing a new checkpoint; the last attempt ended because \(reason)"
+            let cause =
+                count == 1
+                ? "--restarts 0 allows no restart" : "it was started \(count) times without completing a new checkpoint"
+            let text = "\(cause); the last attempt ended because \(reason)"
             return [.giveUp(text)]
         }
         self.phase = .pausing(until: self.now + pause)

@@ -75,7 +75,7 @@ final class TableReplay {
     func read(_ kept: KeptOutput, in checkpoint: VerifiedCheckpoint, receive: Receiver) throws(QueryError) {
         guard let store = checkpoint.store else {
             throw .undecided(
-                "the checkpoint keeps some output until all splits have caught up; try again later, or copy it with "
+                "the checkpoint keeps some output until all splits have caught up; copy it with "
                     + "'weir savepoint' and verify the copy"
             )
         }

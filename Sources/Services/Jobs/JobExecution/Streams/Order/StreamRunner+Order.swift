@@ -23,8 +23,16 @@ extension StreamRunner {
         self.keeper.noteOutput(of: self.deliveries.all, now: self.job.now)
         // The output of a source transaction must become visible at once.
         let keeps = CheckpointFormats.hasSections && self.transactionalGroups.isEmpty && !self.job.options.readsViews
+        // A cluster discards the checkpoints of a job that ends by itself.
+        let options = self.job.options
+        let isResumable =
+            options.locator == nil || self.coordinator.pendingNumber.map(self.coordinator.isLast) != true
+            || options.onlyAligns || self.job.state.withLock { $0.isStopping } && options.isProgramStopping()
         let cuts = self.deliveries.all.map {
-            ($0, keeps && !parts.isEmpty ? self.keeper.cut(of: $0, input, barriers: self.barriers) : .max)
+            (
+                $0,
+                keeps && isResumable && !parts.isEmpty ? self.keeper.cut(of: $0, input, barriers: self.barriers) : .max
+            )
         }
         return { [job, keeper] manifest throws(CheckpointError) in
             for (delivery, cut) in cuts {

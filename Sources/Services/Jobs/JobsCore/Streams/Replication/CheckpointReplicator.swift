@@ -84,7 +84,14 @@ struct CheckpointReplicator: Sendable {
             self.pruner.forgetEmptyNodes()
         }
         (self.nodes, self.knownNodeCount) = (nodes, max(self.knownNodeCount, nodes.count))
-        return self.fail("the node is down") { _, copy in !nodes.contains(copy.node) }
+        var outcome = self.fail("the node is down") { _, copy in !nodes.contains(copy.node) }
+        // The stream cannot restart while its checkpoint waits for the timeouts of these copies.
+        outcome.add(
+            self.fail("the worker's node is down") { publication, copy in
+                copy.share.map { !nodes.contains(publication.checkpoint.shares[$0].writer) } ?? false
+            }
+        )
+        return outcome
     }
 
     /// Stops waiting for the replicas that have timed out, whose data still speeds up the next checkpoint.
