@@ -52,6 +52,7 @@ package final class SQLHost: Sendable {
     {
         let socket = try ParentSocket.connect(service: ProcessEnvironment.value(self.socketVariable) ?? "sql")
         ProcessRank.preferForOutOfMemoryKill()
+        ProcessRank.takePriorityOfParent()
         ProcessRank.lowerPriority(by: self.nice)
         let link = ProcessLink()
         var host: SQLHost?
