@@ -139,7 +139,7 @@ final class SpreadReader: FileStreamReader {
     var expectsSplit: Bool { self.sources.contains { $0.status.expectsSplit } }
 
     var warning: String? {
-        self.following.route.files.unloggedWarning ?? self.sources.lazy.compactMap(self.obstacle).first
+        self.following.route.files.unloggedWarning ?? self.sources.compactMap(self.obstacle).first
     }
 
     private func obstacle(of source: Source) -> String? {

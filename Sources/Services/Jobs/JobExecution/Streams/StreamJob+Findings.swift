@@ -18,7 +18,7 @@ extension StreamJob {
         self.reportMissingFields()
         // Check the time unit first, because a wrong unit can also make event times appear to be in the future.
         guard
-            let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
+            let text = self.unitText ?? self.counters.findings.compactMap({ self.futureText($0) }).first
         else { return }
         let isNew = self.state.withLock { state in
             guard !state.hasReportedFindings else { return false }

@@ -48,7 +48,7 @@ struct SinkWriters {
     mutating func discard(_ block: OutputBlock) { self.discarded.append(block) }
 
     /// The first problem that currently delays a writer, if any.
-    var warning: String? { self.entries.lazy.compactMap { $0.writer.warning }.first }
+    var warning: String? { self.entries.compactMap { $0.writer.warning }.first }
 
     /// Passes the contents of the blocks to their writers.
     ///

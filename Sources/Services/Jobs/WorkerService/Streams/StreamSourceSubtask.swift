@@ -451,7 +451,7 @@ final class StreamSourceSubtask: StreamSubtask {
             rejected: metrics.rejected - self.counted.rejected
         )
         self.counted = metrics
-        self.counters.setWarning(self.id.index, self.feeds.lazy.compactMap { $0.input.warning }.first)
+        self.counters.setWarning(self.id.index, self.feeds.compactMap { $0.input.warning }.first)
         let reached = self.feeds.lazy.map { $0.stage.clock.current }.min() ?? WatermarkTracker.none
         let odd = self.feeds.first { $0.stage.clock.findings.unit != nil || $0.stage.clock.findings.future != nil }
         self.counters.setTimes(self.id.index, reached: reached, (odd ?? self.feeds[0]).stage.clock.findings)

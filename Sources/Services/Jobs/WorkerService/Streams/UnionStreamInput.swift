@@ -42,7 +42,7 @@ final class UnionStreamInput: StreamInput {
         for input in self.inputs { try input.resumeAdding(to: stage) }
     }
 
-    func latest(_ clock: WatermarkTracker) -> Int64? { self.inputs.lazy.compactMap { $0.latest(clock) }.min() }
+    func latest(_ clock: WatermarkTracker) -> Int64? { self.inputs.compactMap { $0.latest(clock) }.min() }
 
     func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
         var isFinished = true
