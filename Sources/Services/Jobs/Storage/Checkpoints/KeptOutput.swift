@@ -7,7 +7,7 @@ package struct KeptOutput: Hashable, Sendable {
     package let sink: String
     package let writer: Int
 
-    /// The number of times that the keys have been divided anew among the writers since the records were written.
+    /// The number of times that the keys have been redistributed among the writers since the records were written.
     package let age: Int
 
     /// A hash of what determines the writer of a key in the run that took the checkpoint.
