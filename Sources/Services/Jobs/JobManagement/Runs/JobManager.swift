@@ -206,7 +206,9 @@ package final class JobManager: NodeService {
         for thread in ended { thread?.close() }
         self.countSlots()
         self.notePlacements()
+        let avoided = self.workers.monitor.fitness.avoided(among: self.workers.nodes.map(\.id), usesLinks: false)
         let (decision, runs, isOver) = self.state.withLock { state in
+            state.scheduler.avoided = avoided
             let runs = state.runs.mapValues { JobScheduler.Run(epoch: $0.epoch, workerCount: $0.workerCount) }
             let decision = state.scheduler.decide(runs, nodes: self.workers.slots, at: self.clock.now)
             return (decision, state.runs, state.isStopped && runs.isEmpty)

@@ -265,7 +265,8 @@ final class StreamProgramRun: ManagedRun {
             among: self.workers.nodes.with(runState.locality.labels).map(\.id),
             home: runState.supervisor.place ?? runState.supervisor.lastNode,
             addresses: self.state.withLock { $0.reports.addresses },
-            usesLinks: self.program.settings.workerCount ?? 1 > 1
+            usesLinks: self.program.settings.workerCount ?? 1 > 1,
+            followsLeader: self.isView
         )
         runState.supervisor.lacksStartPositions =
             !runState.avoided.isEmpty && self.state.withLock { $0.reports.lacksStartPositions }

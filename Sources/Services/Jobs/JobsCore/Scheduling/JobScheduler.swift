@@ -62,6 +62,9 @@ package struct JobScheduler: Sendable {
     /// The memory that the nodes have reported, and the part of it that new jobs have reserved.
     package var memory = MemoryAdmission()
 
+    /// The nodes whose memory is of no use to a job that can run elsewhere.
+    package var avoided: [ReplicaID: NodeFault] = [:]
+
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
 
@@ -173,7 +176,7 @@ package struct JobScheduler: Sendable {
                     ? .batch : successors.contains(job.id) ? .replacement : .lasting,
                 workers: SlotQueue.workerCount(wanted: demand.slots, labels: job.program.labels, nodes: nodes),
                 waits: demand.waits,
-                nodes: eligible
+                nodes: eligible.sparing(self.avoided)
             )
         }
     }

@@ -160,12 +160,13 @@ package struct NodeFitness: Sendable {
     /// Returns the nodes that a job avoids, which are never all of `nodes`.
     ///
     /// `addresses` are the job's external systems. A job with several workers avoids the end of a broken link that is
-    /// not its `home`.
+    /// not its `home`. A view's workers follow the leaders of several groups, so they avoid both ends.
     package func avoided(
         among nodes: [ReplicaID],
         home: ReplicaID? = nil,
         addresses: [String] = [],
-        usesLinks: Bool = true
+        usesLinks: Bool = true,
+        followsLeader: Bool = false
     ) -> [ReplicaID: NodeFault] {
         var avoided: [ReplicaID: NodeFault] = [:]
         let drains: [NodeFault] = nodes.filter { self.drained.contains($0.node) }.map { .drained($0) }
@@ -174,9 +175,14 @@ package struct NodeFitness: Sendable {
             for fault in faults where fault.nodes.allSatisfy({ nodes.contains($0) && wider[$0] == nil }) {
                 switch fault {
                 case .route(_, let address) where !addresses.contains(address): break
+                case .link(let first, let second) where followsLeader && wider.count + 2 < nodes.count:
+                    (wider[first], wider[second]) = (fault, fault)
                 case .link(let first, let second): if usesLinks { wider[second == home ? first : second] = fault }
                 default: wider[fault.nodes[0]] = fault
                 }
+            }
+            for case .silent(let node, let manager) in faults where followsLeader && !nodes.contains(node) {
+                if wider.count + 1 < nodes.count { wider[manager] = .silent(node, manager: manager) }
             }
             if wider.count < nodes.count { avoided = wider }
         }
