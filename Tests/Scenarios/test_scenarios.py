@@ -58,6 +58,7 @@ class Streams(unittest.TestCase):
     test_fewer_workers_resume_after_one_was_lost_before_it_reported_its_state = scenario(
         DIVIDED_COPY, "share-written", "processes 2+killWorkers")
     test_windows_in_a_bucket_survive_a_power_failure = scenario("local sql window topic bucket 1", "cutPower")
+    test_a_blocked_partition_does_not_disturb_the_order = scenario(DIVIDED_COPY, "blockPartition")
     test_a_full_disk_loses_nothing = scenario(COUNT, "fillDisk")
     test_lost_responses_repeat_nothing = scenario(COUNT, "loseResponses")
     test_an_outage_is_named_until_it_ends = scenario(COUNT, "watchOutage")

@@ -76,7 +76,7 @@ final class Cluster {
     private var world: World { self.hosts.world }
 
     static let backups = "s3://lake/backups"
-    private static let httpPort = 8_401
+    static let httpPort = 8_401
 
     init(_ hosts: Hosts) { self.hosts = hosts }
 

@@ -28,7 +28,10 @@ extension ClusterStreams {
         for other in machines.dropFirst() { self.world.kernel.network.cut(machines[0], other) }
         self.world.pause(random.next(in: 25_000..<55_000))
         // The isolated node cannot describe the jobs, so a worker counts as healthy if it has run for some time.
-        let earlier = self.life.hosts.processes("worker").filter { $0.machine !== machines[0] }
+        // The workers of a superseded run are older than the program, and exit when their connections fail.
+        let all = self.life.hosts.processes("worker")
+        let program = all.filter(\.runsProgram).map(\.id).max() ?? 0
+        let earlier = all.filter { $0.machine !== machines[0] && $0.id >= program }
         self.world.pause(3_000)
         let workers = earlier.allSatisfy(\.isRunning) ? earlier : []
         for other in machines.dropFirst() { self.world.kernel.network.restore(machines[0], other) }

@@ -130,7 +130,11 @@ final class Views: Pipeline {
 
     func missingOutput(upTo burst: Int) -> String? {
         for name in Self.names.reversed() {
-            let answer = self.read(name)
+            var answer = self.read(name)
+            // A node that has lost the leader advises its clients to connect to another one.
+            for machine in self.life.hosts.machines where answer?.rows == nil {
+                answer = self.read(name, on: NodeAddress(host: machine.host, port: Cluster.httpPort))
+            }
             guard let missing = self.life.feed.expectation.missingRows(in: answer?.rows ?? [], upTo: burst) else {
                 continue
             }
