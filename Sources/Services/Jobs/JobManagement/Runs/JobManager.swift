@@ -340,7 +340,7 @@ package final class JobManager: NodeService {
     }
 
     private func resignIfDrained() {
-        let faulty = self.workers.monitor.fitness.watched.flatMap(\.nodes)
+        let faulty = self.workers.monitor.fitness.active.flatMap(\.nodes)
         guard let target = self.state.withLock({ $0.scheduler.successors }).first(where: { !faulty.contains($0) })
         else { return }
         self.node.post { $0.transferLeadership(of: JobCatalog.group, to: target) }
