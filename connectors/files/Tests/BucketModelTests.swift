@@ -241,6 +241,20 @@ private final class StreamModel {
         #expect(try history.rows(usesManifest: false) == [1])
     }
 
+    @Test func `a clean-up aborts the late upload of a superseded stream, and no other`() throws {
+        let history = History(seed: 0)
+        history.hasFaults = false
+        let (superseded, owner) = (BucketName.newRun(isStream: true), BucketName.newRun(isStream: true))
+        var fence = BucketFence(try history.folder(), run: owner)
+        try fence.take { _ in }
+        let kept = ["out/other/part-00000-\(superseded)-00000001", "out/part-00000-\(owner)-00000001"]
+        for key in kept + ["out/part-00000-\(superseded)-00000001"] { _ = try history.startUpload(key).wait() }
+
+        try history.folder().abortUploads(of: [history.newName()])
+
+        #expect(try history.uploads(prefix: "out/").wait().map(\.key).sorted() == kept)
+    }
+
     @Test func `a manifest keeps any name, and no truncated one is accepted`() {
         let manifest = BucketManifest(run: "r", job: "", files: ["a\"\\\n é+%/part-0", "name"], replaced: [":", "]}"])
 

@@ -140,16 +140,34 @@ struct BucketFolder: Sendable {
         }
     }
 
-    /// Aborts the open uploads of the given runs, unless the store does not let this run do so.
+    /// Aborts the open uploads of the given runs and of superseded streams, unless the store does not permit that.
     func abortUploads(of runs: [String]) throws(ConnectorError) {
         guard !runs.isEmpty else { return }
         do {
             let uploads = try self.store.uploads(prefix: self.prefix).wait()
-            try self.store.perform(uploads.filter { runs.contains(BucketName.run(of: $0.key) ?? "") }) { $0.abort($1) }
+            let isGiven = { (upload: ObjectUpload) in runs.contains(BucketName.run(of: upload.key) ?? "") }
+            let orphans = try self.orphans(among: uploads.filter { !isGiven($0) })
+            try self.store.perform(uploads.filter(isGiven) + orphans) { $0.abort($1) }
         } catch {
             guard error.objectFailure == .denied || error.objectFailure == .unsupported else { throw error }
             ConnectorCaller.current?.warn?("incomplete uploads may remain in '\(self.summary)': \(error.message)")
         }
+    }
+
+    /// Returns the uploads that frozen streams have started after their successors cleaned up.
+    ///
+    /// A run enters the owner object before its first upload, so that object must be read after the listing.
+    private func orphans(among uploads: [ObjectUpload]) throws(ConnectorError) -> [ObjectUpload] {
+        // A subfolder may belong to another sink.
+        let candidates = uploads.filter { upload in
+            [self.prefix, self.prefix + BucketMerge.folder].contains(String(BucketName.split(upload.key).folder))
+                && BucketName.run(of: upload.key)?.hasSuffix(BucketName.streamEnding) == true
+        }
+        guard !candidates.isEmpty else { return [] }
+        let runs = try self.store.owner(of: self.prefix).owner.runs
+        // A full list may have lost a run whose uploads a checkpoint names.
+        guard runs.count < BucketOwner.runLimit else { return [] }
+        return candidates.filter { !runs.contains(BucketName.run(of: $0.key) ?? "") }
     }
 }
 
