@@ -448,7 +448,7 @@ let runtime: [Target] = [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
-            "QueryExecution", "StreamingSQL", "Locks",
+            "QueryExecution", "StreamingSQL", "Locks", "SimulationSwitch",
         ],
         isCold: true
     ),

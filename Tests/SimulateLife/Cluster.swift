@@ -17,7 +17,30 @@ final class Hosts {
     var onExit: (SimulatedProcess) -> Void = { _ in }
     private var holds: [Int: Int] = [:]
 
-    init(_ world: World) { self.world = world }
+    /// Whether the first node starts as the previous release, and whether any process may still write its formats.
+    private(set) var isOld: Bool
+    private(set) var isMixed: Bool
+
+    init(_ world: World) {
+        self.world = world
+        self.isOld = world.plan.startsMixed
+        self.isMixed = self.isOld
+    }
+
+    func upgrade() {
+        self.isOld = false
+        for node in self.processes("node") where node.arguments.last == Cluster.oldRelease {
+            self.world.kernel.kill(node)
+        }
+    }
+
+    /// Restarts the workers that began before the upgrade, because they keep the old formats.
+    func finishUpgrade() {
+        guard exchange(&self.isMixed, with: false) else { return }
+        for worker in self.processes("worker") where worker.isRunning && worker.omitsSections {
+            self.world.kernel.kill(worker)
+        }
+    }
 
     func addMachine() -> Machine {
         self.machines.append(self.world.kernel.addMachine())
@@ -78,6 +101,9 @@ final class Cluster {
     static let backups = "s3://lake/backups"
     static let httpPort = 8_401
 
+    /// The last argument of a node that announces the jobs service of 0.5.0.
+    static let oldRelease = "(0.5.0)"
+
     init(_ hosts: Hosts) { self.hosts = hosts }
 
     func start() {
@@ -87,7 +113,8 @@ final class Cluster {
             var arguments = ["node", "--data", "/data", "--insecure", "--memory", "4GiB"]
             arguments += ["--listen", "\(machine.host):7401", "--http", "\(machine.host):\(Self.httpPort)"]
             if hasBackups { arguments += ["--backup-to", Self.backups] }
-            return arguments + (machine === first ? [] : ["--join", "\(first.host):7401"])
+            guard machine === first else { return arguments + ["--join", "\(first.host):7401"] }
+            return arguments + (self.hosts.isOld ? [Self.oldRelease] : [])
         }
         for count in 1...self.world.plan.nodeCount {
             self.hosts.keepRunning(on: self.hosts.addMachine())

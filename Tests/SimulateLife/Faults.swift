@@ -37,7 +37,8 @@ final class Faults {
             process.preemption = isWorker && self.slowCount > 0 ? self.slow : self.usual
             guard process.arguments[0] == "worker" else { return }
             self.world.note("\(process) starts\(process.runsProgram ? " a program" : "")")
-            if process.arguments.contains("--without-sections") {
+            if process.omitsSections { self.world.reached.insert("old formats") }
+            if process.omitsSections, !hosts.isMixed {
                 self.world.violate("nodes of one release use its formats", "\(process) writes old formats")
             }
             process.messagesLeft = self.doomedStarts.popLast()
@@ -75,6 +76,7 @@ final class Faults {
         }
         switch kind {
         case .killAtFailpoint: self.armed.append((random.pick(Self.failpoints), random.chance(percent: 30)))
+        case .upgrade: self.hosts.upgrade()
         case .restartAll: self.hosts.withoutPower(last)
         case .outage: self.world.duringOutage(of: system, last)
         case .loseRoute: self.world.duringOutage(of: system, from: machines[0], last)
@@ -170,4 +172,6 @@ final class Faults {
 extension SimulatedProcess {
     /// Whether the process evaluates a program, instead of running some subtasks of another process.
     var runsProgram: Bool { self.arguments.contains("--state") }
+
+    var omitsSections: Bool { self.arguments.contains("--without-sections") }
 }

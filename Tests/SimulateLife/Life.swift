@@ -37,6 +37,9 @@ final class Life {
     /// Whether an experiment has stopped the pipeline for good.
     var hasEnded = false
 
+    /// The time in which all nodes learn that the last one has been upgraded.
+    private static let upgradeMilliseconds = 5_000
+
     /// The commands that wait for the operator.
     private var commands: [Event] = []
 
@@ -79,6 +82,11 @@ final class Life {
         self.faults.disarm()
         self.world.note("the faults have ended")
         self.expectRecovery()
+        if self.hosts.isMixed {
+            self.world.pause(Self.upgradeMilliseconds)
+            self.hosts.finishUpgrade()
+            self.expectRecovery()
+        }
         for event in self.world.plan.events where event.time == nil {
             self.experiment(event)
             if !self.hasEnded { self.expectRecovery() }

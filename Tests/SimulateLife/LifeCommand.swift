@@ -42,7 +42,10 @@ struct LifeCommand: ParsableCommand {
 
     func run() throws {
         if self.list {
-            let goals = Faults.failpoints.map { "kill at \($0.rawValue)" } + EventKind.allCases.map { "event \($0)" }
+            let goals =
+                Faults.failpoints.map { "kill at \($0.rawValue)" } + EventKind.allCases.map { "event \($0)" } + [
+                    "old formats"
+                ]
             return World.write(["faults": RestoredFault.allCases.map { "\($0.rawValue) \($0)" }, "goals": goals].json)
         }
         guard ProcessEnvironment.value("SWIFT_DETERMINISTIC_HASHING") == "1" else {

@@ -5,7 +5,7 @@ enum EventKind: String, CaseIterable {
     // Faults, which may overlap with each other and with the operator's commands.
     case killWorker, killAtStart, killAtFailpoint, freezeWorker, slowWorker, cutPower, fillDisk, outage, loseResponses
     case killNode, stopNode, restartAll, freezeNode, isolateNode, breakLink, loseRoute, slowNetwork, damageBlob
-    case scarceMemory, killSQLProcess
+    case scarceMemory, killSQLProcess, upgrade
 
     // Changes in the external systems.
     case addPartition, blockPartition, expireInput, addField, moveOutput, loseSlot
@@ -60,6 +60,9 @@ struct LifePlan: CustomStringConvertible {
     let timerMilliseconds: Int64
     var events: [Event] = []
 
+    /// Whether the cluster writes the formats of the previous release until its upgrade.
+    var startsMixed: Bool { self.events.contains { $0.kind == .upgrade } }
+
     init(seed: UInt64, shape: Shape?) {
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
@@ -87,6 +90,13 @@ struct LifePlan: CustomStringConvertible {
         for number in 0..<random.next(in: 20..<25) {
             time += random.next(in: 0..<random.pick([100, 2_000, 6_000]))
             self.events.append(Event(number: number, kind: random.pick(kinds), time: time, seed: random.next()))
+        }
+        defer {
+            // The old formats keep no order across checkpoints, which a chain needs.
+            if [.job, .views].contains(self.shape), random.chance(percent: 15) {
+                let moment = random.next(in: time / 2..<time + 1)
+                self.events.append(Event(number: self.events.count, kind: .upgrade, time: moment, seed: 0))
+            }
         }
         let lasting = self.shape == .local ? [] : NodeExperiments.kinds
         for kinds in [lasting, self.experiments, self.lastExperiments]

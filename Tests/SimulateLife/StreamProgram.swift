@@ -166,7 +166,7 @@ final class StreamProgram {
     /// Checks that a reader of an unedited copy needs no more than the default watermark delay.
     func checkOrder() {
         struct Timed: Decodable { let ts: Int64 }
-        guard self.operation == .copy, !self.isEdited else { return }
+        guard self.operation == .copy, !self.isEdited, !self.world.plan.startsMixed else { return }
         for messages in self.world.broker.current.committed(self.output) {
             var newest: Int64 = 0
             for message in messages {

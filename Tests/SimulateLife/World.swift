@@ -2,9 +2,12 @@ import CommandLineTool
 import ConnectorCatalog
 import CoreTypes
 import Foundation
+import JobsCore
 import ModelConnectors
+import NodeRuntime
 import Platform
 import SimulatedKernel
+import SimulationSwitch
 import Synchronization
 
 /// The machines and the external systems of one run, and the operator who observes them.
@@ -32,7 +35,12 @@ final class World: @unchecked Sendable {
     init(_ plan: LifePlan, seed: UInt64, isVerbose: Bool) {
         self.plan = plan
         self.isVerbose = isVerbose
-        self.kernel = Kernel(seed: seed) { SimulatedCommand.run($0, results: $1) }
+        self.kernel = Kernel(seed: seed) { arguments, results in
+            if arguments.last == Cluster.oldRelease {
+                HostedServices.simulatedJobsVersion.store(UInt(JobCatalog.layersVersion))
+            }
+            return SimulatedCommand.run(arguments.filter { $0 != Cluster.oldRelease }, results: results)
+        }
         self.kernel.scheduler.timerMilliseconds = plan.timerMilliseconds
         self.home = self.kernel.process
         self.routes = Routes(self.kernel)

@@ -14,6 +14,7 @@ package import ProgramRuntime
 internal import RaftKV
 package import SQLProcess
 package import ServingService
+package import SimulationSwitch
 package import Telemetry
 internal import ViewService
 
@@ -68,7 +69,16 @@ package final class HostedServices: Sendable {
         },
     ]
 
-    package static var kinds: [ServiceKind] { self.entries.compactMap(\.kind) }
+    /// An older version of the jobs service, with which a simulated node makes its cluster write old formats, or zero.
+    package static let simulatedJobsVersion: ProcessWord = ProcessWord()
+
+    package static var kinds: [ServiceKind] {
+        let version = Int(self.simulatedJobsVersion.load())
+        return self.entries.compactMap(\.kind).map { kind in
+            guard version > 0, kind.name == ServiceKind.jobs.name else { return kind }
+            return ServiceKind(name: kind.name, version: version, machine: kind.machine, ownGroup: kind.ownGroup)
+        }
+    }
 
     package let node: ClusterNode
 
