@@ -3,6 +3,7 @@ internal import CoreTypes
 internal import Environment
 internal import JobsCore
 internal import Platform
+internal import Storage
 
 /// Read-only access to the stream state on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
@@ -11,6 +12,9 @@ struct PeerDisk: ReadOnlyDisk {
     /// Returns whether a reply is still needed.
     let isWanted: @Sendable () -> Bool
     let send: @Sendable (_ requests: [[UInt8]], _ milliseconds: Int64) -> [Result<[UInt8], ClusterError>]
+
+    /// The prefetched replies, by path.
+    var heads: [String: NodeReply] = [:]
 
     /// The timeout of a request in milliseconds.
     private static let timeout = FailureTimeouts.scaled(5_000)
@@ -26,6 +30,11 @@ struct PeerDisk: ReadOnlyDisk {
 
     /// Sends several requests concurrently, with retries, and returns their replies.
     func ask(_ queries: [NodeRequest], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
+        try self.replies(to: queries, attempt).map { reply throws(EnvironmentError) in try self.checked(reply, attempt)
+        }
+    }
+
+    private func replies(to queries: [NodeRequest], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
         var replies: [Int: NodeReply] = [:]
         var problem = ""
         for _ in 0..<Self.tries where replies.count < queries.count {
@@ -34,13 +43,7 @@ struct PeerDisk: ReadOnlyDisk {
             let requests = open.map { queries[$0].bytes }
             let responses = self.send(requests, Self.timeout)
             for (index, reply) in zip(open, responses) {
-                do {
-                    replies[index] = try self.checked(try NodeReply(reply.get()), attempt)
-                } catch let error as EnvironmentError {
-                    throw error
-                } catch {
-                    problem = "\(error)"
-                }
+                do { replies[index] = try NodeReply(reply.get()) } catch { problem = "\(error)" }
             }
         }
         let all = queries.indices.compactMap { replies[$0] }
@@ -60,8 +63,23 @@ struct PeerDisk: ReadOnlyDisk {
         EnvironmentError("\(attempt) on node \(self.peer)", reason: reason, detail: detail)
     }
 
+    /// Returns a disk that has requested the beginnings of some files in one round trip.
+    func prefetching(_ paths: [String]) throws(CheckpointError) -> Self {
+        let requests = paths.map { NodeRequest.read($0, offset: 0, count: Self.smallFileBytes) }
+        var disk = self
+        do {
+            disk.heads = Dictionary(zip(paths, try self.replies(to: requests, "open '\(paths[0])'"))) { $1 }
+        } catch {
+            throw .disk(error)
+        }
+        return disk
+    }
+
     func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
-        let head = try self.ask(.read(path, offset: 0, count: Self.smallFileBytes), "open '\(path)'")
+        let head: NodeReply =
+            if let known = self.heads[path] { try self.checked(known, "open '\(path)'") } else {
+                try self.ask(.read(path, offset: 0, count: Self.smallFileBytes), "open '\(path)'")
+            }
         if case .bytes(let bytes) = head, bytes.count < Self.smallFileBytes {
             return SmallFile(path: path, bytes: bytes)
         }

@@ -37,7 +37,7 @@ final class StateKeeper: Sendable {
 
     /// The threads that perform copies, which may take a long time.
     ///
-    /// Each job is assigned to one thread, so a slow copy delays only a few other jobs.
+    /// Each job is assigned to two threads, so a slow copy delays only a few other jobs.
     private let copiers: [WorkThread]
     private static let copierCount: UInt64 = 4
 
@@ -59,8 +59,10 @@ final class StateKeeper: Sendable {
         for copier in self.copiers { copier.close() }
     }
 
-    /// Returns the thread that performs all changes to the files of `job`.
-    private func copier(of job: UInt64) -> WorkThread { self.copiers[Int(job % Self.copierCount)] }
+    /// Returns the thread that performs all changes to the checkpoints of `job`, or to its shares.
+    private func copier(of job: UInt64, isForShares: Bool = false) -> WorkThread {
+        self.copiers[Int((job &+ (isForShares ? 1 : 0)) % Self.copierCount)]
+    }
 
     static func folder(of job: UInt64) -> String { "job-\(job)" }
 
@@ -194,11 +196,10 @@ final class StateKeeper: Sendable {
         for holder in checkpoint.holders.sorted(by: { own, _ in own == self.id }) {
             let isHere = holder == self.id
             guard !isHere || checkpoint.job != job else { continue }
-            let other =
-                isHere
-                ? DiskCheckpointStore(disk: self.disk, directory: "\(self.directory)/\(source)")
-                : DiskCheckpointStore(disk: PeerDisk(node: self.node, peer: holder), directory: source)
             do throws(CheckpointError) {
+                let paths = DiskCheckpointStore.metadataPaths(of: checkpoint.number, in: source)
+                let disk: any Disk = isHere ? self.disk : try PeerDisk(node: self.node, peer: holder).prefetching(paths)
+                let other = DiskCheckpointStore(disk: disk, directory: isHere ? "\(self.directory)/\(source)" : source)
                 guard try other.offers(checkpoint.number, digest: checkpoint.digest) else { continue }
                 try store.adopt(checkpoint.number, from: other)
                 isHeld = true
@@ -223,7 +224,7 @@ final class StateKeeper: Sendable {
             return nil
         }
         if let known { return give(known) }
-        self.copier(of: job).post {
+        self.copier(of: job, isForShares: true).post {
             let reply: NodeReply
             do { reply = try self.carryOut(command, job: job) } catch { reply = .problem("\(error)") }
             self.state.withLock { $0.copies.end(key, with: reply) }
@@ -260,7 +261,9 @@ final class StateKeeper: Sendable {
             for name in (try? self.disk.list(self.directory)) ?? [] {
                 guard name.hasPrefix("job-"), let job = UInt64(name.dropFirst(4)), job <= newest, !kept.contains(job)
                 else { continue }
-                self.copier(of: job).post { self.disk.removeTree("\(self.directory)/\(name)") }
+                self.copier(of: job, isForShares: true).post {
+                    self.copier(of: job).post { self.disk.removeTree("\(self.directory)/\(name)") }
+                }
             }
         }
     }

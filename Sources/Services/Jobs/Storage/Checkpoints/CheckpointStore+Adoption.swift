@@ -27,6 +27,12 @@ extension DiskCheckpointStore {
         }
     }
 
+    /// Returns the paths of the small files that every copy of a checkpoint reads, and that do not change.
+    package static func metadataPaths(of number: Int64, in directory: String) -> [String] {
+        [self.manifestName, self.fingerprintsName, self.countsName].map { "\(directory)/\(self.prefix)\(number)/\($0)" }
+            + ["\(directory)/lineage"]
+    }
+
     /// Returns whether all blobs of a checkpoint exist, without reading them.
     package func hasBlobs(of number: Int64) -> Bool {
         guard let manifest = try? self.manifest(number, onlyBlobs: true) else { return false }
@@ -67,6 +73,8 @@ extension DiskCheckpointStore {
         do {
             for name in try source.disk.list(source.directory) {
                 if Self.isRecord(name) {
+                    // The lineage rarely changes, and a copy needs a sync.
+                    if name == "lineage", let own = try? self.line(name), own == (try? source.line(name)) { continue }
                     try self.take("\(source.directory)/\(name)", as: "\(self.directory)/\(name)", from: source.disk)
                 } else if name.hasPrefix(Self.outboxPrefix) {
                     try self.adoptOutbox(name, manifest, from: source)
@@ -161,7 +169,7 @@ extension DiskCheckpointStore {
                 }
                 try self.disk.rename(draft, to: target)
             }
-            try self.disk.synchronizeDirectory(directory)
+            if !manifest.commonBlobs.isEmpty { try self.disk.synchronizeDirectory(directory) }
         } catch {
             throw error as? CheckpointError ?? (error as? EnvironmentError).map { .disk($0) } ?? .state("\(error)")
         }
@@ -178,14 +186,15 @@ extension DiskCheckpointStore {
         let tokens = Set(manifest.deliveries.map(\.token))
         let (origin, directory) = ("\(source.directory)/\(name)", "\(self.directory)/\(name)")
         try self.disk.createDirectory(directory)
-        for file in try source.disk.list(origin) where tokens.contains(file) {
+        let files = try source.disk.list(origin).filter(tokens.contains)
+        for file in files {
             do throws(EnvironmentError) {
                 try self.take("\(origin)/\(file)", as: "\(directory)/\(file)", from: source.disk)
             } catch {
                 guard error.reason == .notFound else { throw error }
             }
         }
-        try self.disk.synchronizeDirectory(directory)
+        if !files.isEmpty { try self.disk.synchronizeDirectory(directory) }
     }
 
     /// Copies a file atomically.

@@ -84,8 +84,8 @@ package struct DiskCheckpointStore: CheckpointStore {
     package let directory: String
     let disk: any Disk
 
-    private static let prefix = "checkpoint-"
-    private static let manifestName = "manifest"
+    static let prefix = "checkpoint-"
+    static let manifestName = "manifest"
     private static let blobsName = "blobs"
 
     /// The suffix of a corrupt blob that has been set aside, which is kept for as long as a checkpoint needs the blob.
@@ -335,7 +335,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     private static let lineLimit = 256
 
     /// Returns the first line of a small file, or nil if the file does not exist.
-    private func line(_ name: String) throws(CheckpointError) -> String? {
+    func line(_ name: String) throws(CheckpointError) -> String? {
         let bytes: [UInt8]
         do {
             bytes = try self.disk.openFile("\(self.directory)/\(name)").read(at: 0, count: Self.lineLimit)
