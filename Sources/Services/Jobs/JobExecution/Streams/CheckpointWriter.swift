@@ -27,7 +27,7 @@ struct CheckpointDraft: Sendable {
 final class CheckpointWriter: Sendable {
     private let store: any CheckpointStore
     private let witness: InputWitness
-    private let report: @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
+    private let job: StreamJob
     private let thread: WorkThread
     private let states: StateWriter
 
@@ -42,19 +42,19 @@ final class CheckpointWriter: Sendable {
     /// Creates the writer and starts its thread.
     ///
     /// `base` is a checkpoint whose state pieces may be reused by later checkpoints. `witness` validates the source
-    /// positions of each checkpoint. `report` receives the manifest of each completed checkpoint, or the error.
+    /// positions of each checkpoint. The thread has a low priority, unless output waits for the checkpoints.
     init(
         _ store: any CheckpointStore,
+        of job: StreamJob,
         base: CheckpointManifest?,
         witness: InputWitness,
-        members: MemberCalls? = nil,
-        _ report: @escaping @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
+        holdsOutput: Bool
     ) throws(EnvironmentError) {
         self.store = store
-        (self.states, self.members) = (StateWriter(store), members)
+        (self.states, self.members) = (StateWriter(store), job.members)
         self.witness = witness
-        self.report = report
-        self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
+        self.job = job
+        self.thread = try WorkThread(name: "weir-state", isLowPriority: !holdsOutput)
         self.known = Mutex(base.map { [($0.number, $0.blobs)] } ?? [])
         self.thread.post { store.removeLeftovers() }
     }
@@ -65,7 +65,9 @@ final class CheckpointWriter: Sendable {
     func add(_ draft: CheckpointDraft) {
         self.thread.post {
             let result = Result { () throws(CheckpointError) in try self.write(draft) }
-            self.report(draft.manifest.number, result.mapError(\.whileRunning))
+            let stored = result.mapError(\.whileRunning)
+            self.job.state.withLock { $0.events.append(.stored(draft.manifest.number, stored)) }
+            self.job.wakeup.signal()
         }
     }
 

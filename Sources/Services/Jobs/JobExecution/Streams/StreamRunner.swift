@@ -174,11 +174,8 @@ struct StreamRunner {
                 job.fail(JobFailure(error))
             }
             self.witness = witness
-            self.writer = try job.options.store.map { store in
-                try CheckpointWriter(store, base: base, witness: witness, members: job.members) { number, result in
-                    job.state.withLock { $0.events.append(.stored(number, result)) }
-                    job.wakeup.signal()
-                }
+            self.writer = try job.options.store.map { [holdsOutput = !self.deliveries.all.isEmpty] store in
+                try CheckpointWriter(store, of: job, base: base, witness: witness, holdsOutput: holdsOutput)
             }
             try self.worker.start(tables)
         } catch {

@@ -193,7 +193,8 @@ final class StreamMember: Sendable {
                 isContinued: state.isContinued
             )
         }
-        let share = try files.map { try MemberShare($0, restored: start.state?.store) }
+        let holdsOutput = opening.sharing?.sinks.contains { $0.outbox != nil } == true
+        let share = try files.map { try MemberShare($0, restored: start.state?.store, holdsOutput: holdsOutput) }
         self.prepared.stream.warnings?.layouts.restore(start.state?.sinkLayouts ?? [:])
         let worker = StreamWorker(
             stream: self.prepared.stream,

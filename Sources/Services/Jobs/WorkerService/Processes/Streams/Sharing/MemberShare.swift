@@ -49,10 +49,10 @@ final class MemberShare: Sendable {
     private let thread: WorkThread
     private let frozen = Mutex<[Int64: [OwnedState]]>([:])
 
-    init(_ files: WorkerFiles, restored: (any BlobStore)?) throws(EnvironmentError) {
+    init(_ files: WorkerFiles, restored: (any BlobStore)?, holdsOutput: Bool) throws(EnvironmentError) {
         self.files = files
         self.restored = restored
-        self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
+        self.thread = try WorkThread(name: "weir-state", isLowPriority: !holdsOutput)
     }
 
     func keep(_ states: [OwnedState], checkpoint: Int64) {
