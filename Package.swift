@@ -366,7 +366,7 @@ let services: [Target] = [
     ),
     target(
         "Services/SQL/CatalogCore",
-        ["Columns", "CoreTypes", "RecordCodecs", "TableFormats", "WireFormat", "Locks"],
+        ["Columns", "CoreTypes", "JobsCore", "RecordCodecs", "TableFormats", "WireFormat", "Locks"],
         isCold: true
     ),
     target(

@@ -1,5 +1,6 @@
 import ConnectorKit
 import CoreTypes
+import JobsCore
 import Testing
 
 @testable import JobExecution

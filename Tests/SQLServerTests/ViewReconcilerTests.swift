@@ -5,7 +5,6 @@ import CoreTypes
 import JobsCore
 import SeedKit
 import Testing
-import ViewService
 
 /// The two catalogs of a cluster, with the steps that its present and former leaders have sent.
 private struct ModelCluster {
@@ -41,7 +40,7 @@ private struct ModelCluster {
     }
 
     func steps(seeing jobs: JobCatalog? = nil) -> [ViewReconciler.Step] {
-        var reconciler = ViewReconciler(catalog: self.views, jobs: jobs ?? self.jobs)
+        var reconciler = ViewReconciler(catalog: self.views, jobs: jobs ?? self.jobs) { _, _ in "" }
         (reconciler.slotCount, reconciler.present) = (self.slotCount, self.present)
         reconciler.members = (1...5).map { ReplicaID(node: $0) }
         for job in reconciler.jobs where !job.isRetired {
@@ -55,7 +54,8 @@ private struct ModelCluster {
         self.index += 1
         switch step {
         case .submit(let program, _, _): try self.apply(.submit(program))
-        case .change(let key, let change): self.views.apply(change, to: key, newID: "g\(self.index)", at: self.now)
+        case .change(let key, let change):
+            self.views.apply(change, to: key, newID: "g\(self.index)", at: self.now) { _, _ in "" }
         case .retire(let job): try self.apply(.view(job, .retire))
         case .rewrite(let job, let script, let count):
             try self.apply(.view(job, .rewrite(script: Array(script.utf8), parallelism: count)))

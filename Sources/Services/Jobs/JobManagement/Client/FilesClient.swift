@@ -18,11 +18,10 @@ package struct FilesClient: Sendable {
         let all = FilePatterns(patterns: program.inputs.flatMap(\.patterns) + program.outputs, isRecursive: nil)
         let paths = Set(all.parts.flatMap(\.patterns).filter { !$0.hasPrefix("/") && $0 != "-" }).sorted()
         guard !paths.isEmpty else { return [] }
-        let request = NodeRequest.file(.probe([], isDetailed: false)).bytes
+        let request = NodeRequest.file(.probe([], isDetailed: false))
         var directories: [String: [UInt32]] = [:]
-        for (node, reply) in await self.node.ask(request, of: nodes, .jobs, milliseconds: FileSurvey.quickMilliseconds)
-        {
-            guard let probe = (try? NodeReply(reply)).flatMap({ DirectoryProbe($0) }) else { continue }
+        for (node, reply) in await self.node.ask(request, of: nodes, milliseconds: FileSurvey.quickMilliseconds) {
+            guard let probe = DirectoryProbe(reply) else { continue }
             directories[probe.workingDirectory == "/" ? "" : probe.workingDirectory, default: []].append(node.node)
         }
         return paths.prefix(Self.explainedLimit).map { path in
@@ -38,9 +37,8 @@ package struct FilesClient: Sendable {
     package func locality(of program: ProgramReview, among nodes: [ReplicaID]) async -> InputLocality {
         let inputs = program.inputs
         guard !inputs.isEmpty else { return InputLocality([], nodes: nodes, replies: [:]) }
-        let request = NodeRequest.find(inputs).bytes
-        let replies = await self.node.ask(request, of: nodes, .jobs, milliseconds: FileSurvey.quickMilliseconds)
-        return InputLocality(inputs, nodes: nodes, replies: replies.compactMapValues { try? NodeReply($0) })
+        let replies = await self.node.ask(.find(inputs), of: nodes, milliseconds: FileSurvey.quickMilliseconds)
+        return InputLocality(inputs, nodes: nodes, replies: replies)
     }
 
     /// The result of requesting a job's output.
@@ -63,11 +61,10 @@ package struct FilesClient: Sendable {
         holding byteCount: Int64?,
         from place: JobOutput.Place
     ) async -> Results {
-        let request = NodeRequest.results(directory, holding: byteCount, from: place).bytes
+        let request = NodeRequest.results(directory, holding: byteCount, from: place)
         var results = Results.silence
         for target in [byteCount == nil ? job.workers.first : nil, job.manager].compactMap(\.self) {
-            let reply = try? await self.node.ask(request, of: target, .jobs, milliseconds: FileSurvey.quickMilliseconds)
-            switch reply.flatMap({ try? NodeReply($0) }) {
+            switch await self.node.ask(request, of: [target], milliseconds: FileSurvey.quickMilliseconds)[target] {
             case .page(let lines, let next):
                 if let next = JobOutput.Place(next) { return .page(JobOutput.Page(lines: lines, next: next)) }
             case .unseen(let reason): results = .missing("node \(target) reports: \(reason)")

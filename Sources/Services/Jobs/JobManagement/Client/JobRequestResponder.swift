@@ -30,11 +30,7 @@ struct JobRequestResponder: Sendable {
     let keeper: StateKeeper
     let savepoints: SavepointCopier
     let files: FileViewer
-    let traces: NodeTraces
     let histories: MetricHistories
-
-    /// The number of workers that this node can run concurrently.
-    let slotCount: Int
 
     /// Responds to a request.
     ///
@@ -61,14 +57,18 @@ struct JobRequestResponder: Sendable {
             case .history(let job): give(Self.json(self.histories.series(of: job)))
             case .load:
                 let (count, memory) = (self.workers.runningCount, self.workers.memory.report)
-                give(Self.json(NodeLoad(workers: count, slots: self.slotCount, memory: memory)))
+                give(
+                    Self.json(
+                        NodeLoad(workers: count, slots: self.workers.node.configuration.slotCount, memory: memory)
+                    )
+                )
             case .probe(let request): self.workers.monitor.respond(to: request) { give(Self.json($0)) }
             case .hold(let job, let interval):
                 self.workers.commits.hold(job, interval: interval)
                 give(.done)
             case .fitness: give(Self.json(self.workers.monitor.report))
-            case .slots: give(.size(Int64(self.slotCount)))
-            case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))
+            case .slots: give(.size(Int64(self.workers.node.configuration.slotCount)))
+            case .trace(let id): give(.bytes(self.workers.traces.store.spans(of: id).message))
             case .save(let job, let directory, let request):
                 give(self.savepoints.save(request, job: job, to: directory))
             case .file(let request): self.files.serve(request, give)

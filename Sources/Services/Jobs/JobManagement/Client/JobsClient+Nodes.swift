@@ -29,13 +29,8 @@ extension JobsClient {
             $0.isPresent && voters?.contains($0.id) ?? $0.roles.contains(.voter)
         }
         let targets = managers.prefix(Self.managersLimit).map(\.id)
-        let replies = await self.node.ask(
-            NodeRequest.fitness.bytes,
-            of: targets,
-            .jobs,
-            milliseconds: Self.fitnessMilliseconds
-        )
-        let reports = targets.compactMap { Self.value(replies[$0], as: FitnessReport.self) }
+        let replies = await self.node.ask(.fitness, of: targets, milliseconds: Self.fitnessMilliseconds)
+        let reports = targets.compactMap { replies[$0]?.value(as: FitnessReport.self) }
         let drained = reports.first(where: \.isLeader)?.drained ?? Set(reports.flatMap(\.drained))
         var status = await self.node.status
         for (index, node) in status.nodes.enumerated() {

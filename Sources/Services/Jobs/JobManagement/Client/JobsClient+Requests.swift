@@ -1,6 +1,5 @@
 package import ClusterService
 package import CoreTypes
-internal import FoundationEssentials
 package import JobsCore
 internal import Platform
 package import Telemetry
@@ -27,23 +26,9 @@ extension JobsClient {
         to request: NodeRequest,
         from targets: [ReplicaID]
     ) async -> [(node: ReplicaID, text: [UInt8])] {
-        let request = request.bytes
-        return await withTaskGroup(of: (ReplicaID, [UInt8]).self) { group in
-            for target in targets {
-                group.addTask {
-                    let reply = try? await self.node.ask(
-                        request,
-                        of: target,
-                        .jobs,
-                        milliseconds: Self.logMilliseconds
-                    )
-                    guard let reply, case .bytes(let text) = try? NodeReply(reply) else { return (target, []) }
-                    return (target, text)
-                }
-            }
-            var replies: [(node: ReplicaID, text: [UInt8])] = []
-            for await reply in group where !reply.1.isEmpty { replies.append(reply) }
-            return replies.sorted { $0.node < $1.node }
+        let replies = await self.node.ask(request, of: targets, milliseconds: Self.logMilliseconds)
+        return targets.sorted().compactMap { target in
+            if case .bytes(let text) = replies[target], !text.isEmpty { (target, text) } else { nil }
         }
     }
 
@@ -88,16 +73,8 @@ extension JobsClient {
         // The leader knows why a job without a manager is waiting.
         let leaders = await self.node.possibleLeaders(of: JobCatalog.group)
         for manager in (job.manager.map { [$0] } ?? []) + leaders {
-            guard
-                let bytes = try? await self.node.ask(
-                    request.bytes,
-                    of: manager,
-                    .jobs,
-                    milliseconds: Self.requestMilliseconds
-                ),
-                case .progress(let report) = try? NodeReply(bytes)
-            else { continue }
-            return report
+            let replies = await self.node.ask(request, of: [manager], milliseconds: Self.requestMilliseconds)
+            if case .progress(let report) = replies[manager] { return report }
         }
         return nil
     }
@@ -120,44 +97,29 @@ extension JobsClient {
     ) async -> [UInt64: Value] {
         let running = jobs.filter { $0.state == .running }
         let managers = Set(running.compactMap(\.manager)).intersection(await self.node.members.map(\.id))
-        guard !managers.isEmpty else { return [:] }
-        let request = request.bytes
-        let replies = await self.node.ask(
-            request,
-            of: managers.sorted(),
-            .jobs,
-            milliseconds: Self.requestMilliseconds
-        )
-        let known = replies.compactMapValues { Self.value($0, as: [UInt64: Value].self) }
+        let replies = await self.node.ask(request, of: managers.sorted(), milliseconds: Self.requestMilliseconds)
+        let known = replies.compactMapValues { $0.value(as: [UInt64: Value].self) }
         return running.reduce(into: [:]) { found, job in found[job.id] = job.manager.flatMap { known[$0]?[job.id] } }
     }
 
     // MARK: Metrics
 
-    static func value<Value: Decodable>(_ reply: [UInt8]?, as type: Value.Type) -> Value? {
-        guard let reply, case .bytes(let json) = try? NodeReply(reply) else { return nil }
-        return try? JSONDecoder().decode(type, from: Data(json))
-    }
-
     /// Returns up to an hour of a running job's recent metrics, as retained by its current manager.
     package func history(of job: JobCatalog.Job) async -> [MetricSeries] {
         guard !job.state.isTerminal, let manager = job.manager else { return [] }
-        let request = NodeRequest.history(job: job.id).bytes
-        let reply = try? await self.node.ask(request, of: manager, .jobs, milliseconds: Self.metricsMilliseconds)
-        return Self.value(reply, as: [MetricSeries].self) ?? []
+        let replies = await self.node.ask(.history(job: job.id), of: [manager], milliseconds: Self.metricsMilliseconds)
+        return replies[manager]?.value(as: [MetricSeries].self) ?? []
     }
 
     /// Returns the load of each worker node that responds.
     package func loads() async -> [(node: UInt32, load: NodeLoad)] {
-        let request = NodeRequest.load.bytes
         let replies = await self.node.ask(
-            request,
+            .load,
             of: self.node.workerNodes.map(\.id),
-            .jobs,
             milliseconds: Self.metricsMilliseconds
         )
         return replies.sorted { $0.key < $1.key }.compactMap { target, reply in
-            Self.value(reply, as: NodeLoad.self).map { (target.node, $0) }
+            reply.value(as: NodeLoad.self).map { (target.node, $0) }
         }
     }
 }

@@ -161,7 +161,7 @@ package struct JobsLink: Sendable {
     /// Returns the health of the jobs that a node manages, or nothing if it does not respond.
     package func health(ofJobsOn manager: ReplicaID) -> [UInt64: JobHealth] {
         let reply = try? self.ask(NodeRequest.health.bytes, of: manager, milliseconds: Self.progressMilliseconds)
-        return JobsClient.value(reply, as: [UInt64: JobHealth].self) ?? [:]
+        return reply.flatMap { NodeReply(received: $0).value(as: [UInt64: JobHealth].self) } ?? [:]
     }
 
     /// Returns the disk of a node, on which ``directory(of:)`` has that node's copy of a checkpoint.
@@ -256,7 +256,7 @@ package struct JobsLink: Sendable {
             node.post { node in
                 let (own, members) = (node.id, node.members)
                 node.ask(NodeRequest.fitness.bytes, of: own, .jobs, milliseconds: Self.checkMilliseconds) { reply in
-                    let silent = JobsClient.value(try? reply.get(), as: FitnessReport.self)?.silent ?? []
+                    let silent = (try? NodeReply(reply.get()))?.value(as: FitnessReport.self)?.silent ?? []
                     give(.success(NodeRoster(own: own, members, labels: labels, silent: silent).bytes))
                 }
             }

@@ -1,8 +1,9 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
+internal import FoundationEssentials
 internal import JobExecution
-package import JobsCore
+internal import JobsCore
 internal import WireFormat
 internal import WorkerService
 
@@ -88,88 +89,36 @@ enum NodeRequest: Hashable {
     var bytes: [UInt8] {
         var writer = MessageWriter()
         switch self {
-        case .list(let path):
-            writer.write(Tag.list.rawValue)
-            writer.write(path)
-        case .size(let path):
-            writer.write(Tag.size.rawValue)
-            writer.write(path)
-        case .read(let path, let offset, let count):
-            writer.write(Tag.read.rawValue)
-            writer.write(path)
-            writer.write(offset)
-            writer.write(Int64(count))
-        case .copy(let order, let job, let epoch):
-            writer.write(Tag.copy.rawValue)
-            order.write(to: &writer)
-            writer.write(job)
-            writer.write(epoch)
-        case .share(let command, let job, let epoch):
-            writer.write(Tag.share.rawValue)
-            command.write(to: &writer)
-            writer.write(job)
-            writer.write(epoch)
-        case .keepOnly(let jobs, let through):
-            writer.write(Tag.keepOnly.rawValue)
-            writer.write(jobs) { job, writer in writer.write(job) }
-            writer.write(through)
-        case .progress(let job):
-            writer.write(Tag.progress.rawValue)
-            writer.write(job)
-        case .save(let job, let directory, let request):
-            writer.write(Tag.save.rawValue)
-            writer.write(job)
-            writer.write(directory)
-            writer.write(request)
-        case .log(let job):
-            writer.write(Tag.log.rawValue)
-            writer.write(job)
-        case .history(let job):
-            writer.write(Tag.history.rawValue)
-            writer.write(job)
-        case .file(let request):
-            writer.write(Tag.file.rawValue)
-            request.write(to: &writer)
-        case .probe(let request):
-            writer.write(Tag.probe.rawValue)
-            request.write(to: &writer)
-        case .hold(let job, let interval):
-            writer.write(Tag.hold.rawValue)
-            writer.write(job)
-            writer.write(interval)
-        case .fitness: writer.write(Tag.fitness.rawValue)
-        case .load: writer.write(Tag.load.rawValue)
-        case .health: writer.write(Tag.health.rawValue)
-        case .startups: writer.write(Tag.startups.rawValue)
-        case .inspect(let order):
-            writer.write(Tag.inspect.rawValue)
-            order.write(to: &writer)
-        case .slots: writer.write(Tag.slots.rawValue)
-        case .runs: writer.write(Tag.runs.rawValue)
-        case .files(let order, let start):
-            writer.write(Tag.files.rawValue)
-            order.listing.write(to: &writer)
-            writer.write(order.number)
-            writer.write(Int64(start))
-        case .find(let inputs):
-            writer.write(Tag.find.rawValue)
-            writer.write(inputs) { input, writer in input.write(to: &writer) }
-        case .hasDirectory(let path):
-            writer.write(Tag.hasDirectory.rawValue)
-            writer.write(path)
-        case .check(let splits, let listing):
-            writer.write(Tag.check.rawValue)
-            writer.write(splits) { split, writer in split.write(to: &writer) }
-            listing.write(to: &writer)
+        case .list(let path): writer.write(tag: Tag.list, path)
+        case .size(let path): writer.write(tag: Tag.size, path)
+        case .read(let path, let offset, let count): writer.write(tag: Tag.read, path, offset, Int64(count))
+        case .copy(let order, let job, let epoch): writer.write(tag: Tag.copy, order, job, epoch)
+        case .share(let command, let job, let epoch): writer.write(tag: Tag.share, command, job, epoch)
+        case .keepOnly(let jobs, let through): writer.write(tag: Tag.keepOnly, jobs, through)
+        case .progress(let job): writer.write(tag: Tag.progress, job)
+        case .save(let job, let directory, let request): writer.write(tag: Tag.save, job, directory, request)
+        case .log(let job): writer.write(tag: Tag.log, job)
+        case .history(let job): writer.write(tag: Tag.history, job)
+        case .file(let request): writer.write(tag: Tag.file, request)
+        case .probe(let request): writer.write(tag: Tag.probe, request)
+        case .hold(let job, let interval): writer.write(tag: Tag.hold, job, interval)
+        case .fitness: writer.write(tag: Tag.fitness)
+        case .load: writer.write(tag: Tag.load)
+        case .health: writer.write(tag: Tag.health)
+        case .startups: writer.write(tag: Tag.startups)
+        case .inspect(let order): writer.write(tag: Tag.inspect, order)
+        case .slots: writer.write(tag: Tag.slots)
+        case .runs: writer.write(tag: Tag.runs)
+        case .files(let order, let start): writer.write(tag: Tag.files, order.listing, order.number, Int64(start))
+        case .find(let inputs): writer.write(tag: Tag.find, inputs)
+        case .hasDirectory(let path): writer.write(tag: Tag.hasDirectory, path)
+        case .check(let splits, let listing): writer.write(tag: Tag.check, splits, listing)
         case .results(let directory, let byteCount, let place):
-            writer.write(Tag.results.rawValue)
+            writer.write(tag: Tag.results)
             writer.write(directory)
             writer.write(byteCount) { count, writer in writer.write(count) }
             writer.write(place.text)
-        case .trace(let id):
-            writer.write(Tag.trace.rawValue)
-            writer.write(id.high)
-            writer.write(id.low)
+        case .trace(let id): writer.write(tag: Tag.trace, id.high, id.low)
         }
         return writer.bytes
     }
@@ -269,48 +218,25 @@ enum NodeReply: Hashable {
     var bytes: [UInt8] {
         var writer = MessageWriter()
         switch self {
-        case .names(let names):
-            writer.write(Tag.names.rawValue)
-            writer.write(names) { name, writer in writer.write(name) }
-        case .size(let size):
-            writer.write(Tag.size.rawValue)
-            writer.write(size)
+        case .names(let names): writer.write(tag: Tag.names, names)
+        case .size(let size): writer.write(tag: Tag.size, size)
         case .bytes(let bytes):
-            writer.write(Tag.bytes.rawValue)
+            writer.write(tag: Tag.bytes)
             writer.write(bytes)
-        case .done: writer.write(Tag.done.rawValue)
-        case .working: writer.write(Tag.working.rawValue)
+        case .done: writer.write(tag: Tag.done)
+        case .working: writer.write(tag: Tag.working)
         case .progress(let report):
-            writer.write(Tag.progress.rawValue)
-            writer.write(report.situation)
             let texts = report.streams + report.batches.map(\.text) + (report.startup.map { [$0.text] } ?? [])
-            writer.write(texts) { text, writer in writer.write(text) }
-        case .jobs(let jobs):
-            writer.write(Tag.jobs.rawValue)
-            writer.write(jobs) { job, writer in writer.write(job) }
-        case .splits(let splits, let count, let list):
-            writer.write(Tag.splits.rawValue)
-            writer.write(splits) { split, writer in split.write(to: &writer) }
-            writer.write(Int64(count))
-            writer.write(list)
-        case .locality(let locality):
-            writer.write(Tag.locality.rawValue)
-            writer.write(locality) { visibility, writer in visibility.write(to: &writer) }
-        case .contents(let contents):
-            writer.write(Tag.contents.rawValue)
-            writer.write(contents) { number, writer in writer.write(number) }
-        case .page(let lines, let next):
-            writer.write(Tag.page.rawValue)
-            writer.write(lines) { line, writer in writer.write(line) }
-            writer.write(next)
-        case .unseen(let reason):
-            writer.write(Tag.unseen.rawValue)
-            writer.write(reason)
-        case .notManaged: writer.write(Tag.notManaged.rawValue)
-        case .missing: writer.write(Tag.missing.rawValue)
-        case .problem(let text):
-            writer.write(Tag.problem.rawValue)
-            writer.write(text)
+            writer.write(tag: Tag.progress, report.situation, texts)
+        case .jobs(let jobs): writer.write(tag: Tag.jobs, jobs)
+        case .splits(let splits, let count, let list): writer.write(tag: Tag.splits, splits, Int64(count), list)
+        case .locality(let locality): writer.write(tag: Tag.locality, locality)
+        case .contents(let contents): writer.write(tag: Tag.contents, contents)
+        case .page(let lines, let next): writer.write(tag: Tag.page, lines, next)
+        case .unseen(let reason): writer.write(tag: Tag.unseen, reason)
+        case .notManaged: writer.write(tag: Tag.notManaged)
+        case .missing: writer.write(tag: Tag.missing)
+        case .problem(let text): writer.write(tag: Tag.problem, text)
         }
         return writer.bytes
     }
@@ -354,18 +280,12 @@ enum NodeReply: Hashable {
     }
 }
 
-/// A report on the progress of a job.
-package struct JobProgressReport: Hashable, Sendable {
-    /// A summary of the progress.
-    ///
-    /// For a job with streams, it states where the program runs or why it is not running.
-    package let situation: String
+extension NodeReply {
+    init(received bytes: [UInt8]) { self = (try? Self(bytes)) ?? .problem("it sent an unexpected response") }
 
-    /// The ``StreamStatus`` of each stream, as text.
-    package let streams: [String]
-
-    package var batches: [BatchStatus] = []
-
-    /// The startup status, or nil once the job has started.
-    package var startup: JobStartup?
+    /// Decodes a JSON reply, or returns nil for any other.
+    func value<Value: Decodable>(as type: Value.Type) -> Value? {
+        guard case .bytes(let json) = self else { return nil }
+        return try? JSONDecoder().decode(type, from: Data(json))
+    }
 }

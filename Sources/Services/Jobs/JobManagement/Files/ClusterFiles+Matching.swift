@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 internal import JobExecution
+internal import JobsCore
 internal import Locks
 internal import Platform
 

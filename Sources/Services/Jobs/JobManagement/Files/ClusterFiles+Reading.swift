@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 package import JobExecution
+internal import JobsCore
 internal import Locks
 internal import PathCalls
 package import WorkerService
@@ -81,12 +82,12 @@ extension ClusterFiles: InputLocator {
             let nodes = roster.members.filter { holders?.contains($0.id.node) ?? $0.isEligible }.map(\.id)
             var (absent, older): ([UInt32], [UInt32]) = ([], [])
             for node in nodes.filter({ $0.node == first }) + nodes.filter({ $0.node != first }) {
-                switch self.requests.ask(request, of: [node], milliseconds: FileSurvey.listMilliseconds)[node] {
+                switch self.requests.ask(request, of: [node])[node] {
                 case .bytes(let bytes):
                     guard let chunk = try? FileChunk(encoded: bytes) else { continue }
                     self.state.withLock { $0.lastHolder = node.node }
                     return (node.node, chunk)
-                case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) reports: \(reason)")
+                case .unseen(let reason): throw .reported(reason, by: node)
                 case .missing: continue
                 case nil: absent.append(node.node)
                 default: older.append(node.node)

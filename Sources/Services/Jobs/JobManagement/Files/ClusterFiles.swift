@@ -153,11 +153,7 @@ package final class ClusterFiles: FileCluster {
 
     package func follow(_ request: [UInt8], on node: UInt32) -> [UInt8]? {
         guard let id = (try? self.roster())?[node]?.id,
-            case .bytes(let reply)? = self.requests.ask(
-                .file(.follow(request)),
-                of: [id],
-                milliseconds: FileSurvey.listMilliseconds
-            )[id]
+            case .bytes(let reply)? = self.requests.ask(.file(.follow(request)), of: [id])[id]
         else { return nil }
         return reply
     }

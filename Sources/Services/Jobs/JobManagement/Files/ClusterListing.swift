@@ -71,8 +71,7 @@ struct ClusterListing {
         }
         self.isOwnOutput = rest == nil
         if let rest {
-            lists += try self.lists(of: self.listing.of(rest)) { patterns throws(ConnectorError) in try local(patterns)
-            }
+            lists += try self.lists(of: self.listing.of(rest), local: local)
         }
         var input = UnitedFiles(lists)
         guard !self.directories.isOneDisk || lists.count > 1 else { return input }
@@ -96,7 +95,7 @@ struct ClusterListing {
                 "cannot read a file of each node until the upgrade of \(self.directories.older.nodeList)"
             )
         }
-        let lists = try self.lists(of: self.listing) { patterns throws(ConnectorError) in try local(patterns) }
+        let lists = try self.lists(of: self.listing, local: local)
         var disks: Set<String?> = []
         let named = self.nodes.compactMap { node -> UnitedFiles.List? in
             guard let list = lists.first(where: { $0.nodes.contains(node) }),
@@ -147,15 +146,15 @@ struct ClusterListing {
                 lists[splits.digest, default: UnitedFiles.List(nodes: [], splits: splits)].nodes.insert(group[own])
                 others.remove(at: own)
             }
-            let digests = self.survey.digests(of: order, among: others)
+            let digests = self.survey.ask(.files(order, from: .max), of: others)
             self.addRemarks(of: order, on: Array(digests.keys))
             for node in others {
                 guard let reply = digests[node] else {
                     gone.append(node)
                     continue
                 }
-                let digest = try Self.value(of: reply, from: node)
-                if lists[digest] == nil, let splits = try self.take(order, from: node) {
+                let digest = try Self.digest(in: reply, from: node)
+                if lists[digest] == nil, let splits = try self.survey.list(order, on: node) {
                     lists[digest] = UnitedFiles.List(nodes: [], splits: splits)
                 }
                 if lists[digest]?.nodes.insert(node) == nil { gone.append(node) }
@@ -172,30 +171,18 @@ struct ClusterListing {
         let disk: String? = self.nodes.contains(self.own) ? self.directories.probes[self.own.node]?.disk : nil
         let apart: [ReplicaID] = nodes.filter { self.directories.probes[$0.node].map { $0.disk != disk } == true }
         guard !apart.isEmpty else { return }
-        let replies = self.survey.ask(
-            .file(.remarks(order.number)),
-            of: apart,
-            milliseconds: FileSurvey.listMilliseconds
-        )
+        let replies = self.survey.ask(.file(.remarks(order.number)), of: apart)
         for node in apart.sorted() {
             guard case .bytes(let bytes)? = replies[node] else { continue }
             self.remarks += bytes.split(separator: 0).map { "node \(node): " + String(decoding: $0, as: UTF8.self) }
         }
     }
 
-    /// Fetches the splits that the given node lists, or returns nil if the node does not respond.
-    private func take(_ order: ListCommand, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
-        guard let result = self.survey.list(order, on: node) else { return nil }
-        return try Self.value(of: result, from: node)
-    }
-
-    private static func value<Value>(
-        of result: Result<Value, FileVisibilityError>,
-        from node: ReplicaID
-    ) throws(ConnectorError) -> Value {
-        switch result {
-        case .success(let value): return value
-        case .failure(let blindness): throw Self.problem("node \(node) reports: \(blindness.reason)")
+    private static func digest(in reply: NodeReply, from node: ReplicaID) throws(ConnectorError) -> UInt64 {
+        switch reply {
+        case .splits(_, _, let digest): return digest
+        case .unseen(let reason), .problem(let reason): throw .reported(reason, by: node)
+        default: throw .reported("it sent an unexpected response", by: node)
         }
     }
 

@@ -9,7 +9,7 @@ internal import WireFormat
 internal import WorkerService
 
 /// A request that asks a node to scan CSV splits so that column types can be inferred before a job starts.
-struct InspectionCommand: Hashable, Sendable {
+struct InspectionCommand: Hashable, Sendable, MessageField {
     /// A random request ID chosen by the sender.
     ///
     /// Retries use the same ID.
@@ -157,7 +157,7 @@ struct SpreadInspection: SpreadScanner {
         for node in nodes {
             switch self.files.listings.inspect(order, on: node, isCancelled: isCancelled) {
             case .bytes(let bytes): if let evidence = TableEvidence(bytes: bytes) { return evidence }
-            case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) reports: \(reason)")
+            case .unseen(let reason): throw .reported(reason, by: node)
             case .problem: hasOldNode = true
             default: if isCancelled() { throw TableScan.cancellation }
             }

@@ -3,7 +3,7 @@ internal import JobExecution
 internal import WireFormat
 
 /// The parameters for dividing the files of an input into splits.
-struct FileListing: Hashable, Sendable {
+struct FileListing: Hashable, Sendable, MessageField {
     let input: FilePatterns
     let framing: Framing
     let targetBytes: Int64

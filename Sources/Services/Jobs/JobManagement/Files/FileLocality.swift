@@ -3,7 +3,7 @@ internal import JobExecution
 internal import WireFormat
 
 /// Whether a node can see and read the files of an input.
-enum InputVisibility: Hashable, Sendable {
+enum InputVisibility: Hashable, Sendable, MessageField {
     case seen
     /// The node has no matching files, for the given reason.
     case unseen(String)

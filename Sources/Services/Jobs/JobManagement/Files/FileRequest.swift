@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import WireFormat
 
 /// A request to a node's ``FileService``, which releases before 0.6.0 reject.
-enum FileRequest: Hashable, Sendable {
+enum FileRequest: Hashable, Sendable, MessageField {
     case probe([String], isDetailed: Bool)
     case read(String, offset: Int64, count: Int)
     case follow([UInt8])
@@ -16,20 +16,14 @@ enum FileRequest: Hashable, Sendable {
     func write(to writer: inout MessageWriter) {
         switch self {
         case .probe(let patterns, let isDetailed):
-            writer.write(Tag.probe.rawValue)
+            writer.write(tag: Tag.probe)
             writer.write(patterns) { pattern, writer in writer.write(pattern) }
             writer.write(isDetailed)
-        case .read(let path, let offset, let count):
-            writer.write(Tag.read.rawValue)
-            writer.write(path)
-            writer.write(offset)
-            writer.write(Int64(count))
+        case .read(let path, let offset, let count): writer.write(tag: Tag.read, path, offset, Int64(count))
         case .follow(let request):
-            writer.write(Tag.follow.rawValue)
+            writer.write(tag: Tag.follow)
             writer.write(request)
-        case .remarks(let number):
-            writer.write(Tag.remarks.rawValue)
-            writer.write(number)
+        case .remarks(let number): writer.write(tag: Tag.remarks, number)
         }
     }
 

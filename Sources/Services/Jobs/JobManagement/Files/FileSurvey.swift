@@ -59,7 +59,7 @@ struct FileSurvey: Sendable {
     func ask(
         _ request: NodeRequest,
         of nodes: [ReplicaID],
-        milliseconds: Int64 = Self.quickMilliseconds
+        milliseconds: Int64 = Self.listMilliseconds
     ) -> [ReplicaID: NodeReply] {
         let (responses, bytes) = (Replies(), request.bytes)
         let start = self.clock.now
@@ -85,7 +85,7 @@ struct FileSurvey: Sendable {
     private func post(_ request: [UInt8], to nodes: [ReplicaID], milliseconds: Int64, _ replies: Replies) {
         for node in nodes {
             self.link.post(request, to: node, milliseconds: milliseconds) { bytes in
-                let reply = (try? NodeReply(bytes)) ?? .problem("it sent an unexpected response")
+                let reply = NodeReply(received: bytes)
                 guard reply != .working else { return replies.workingAt.withLock { $0[node] = self.clock.now } }
                 replies.replies.withLock { $0[node] = reply }
                 replies.wakeup.signal()
@@ -115,21 +115,10 @@ struct FileSurvey: Sendable {
         return FileLocality(self.ask(.check(splits, listing), of: nodes, milliseconds: limit))
     }
 
-    /// Returns the digest of each node's listing, omitting nodes that do not respond.
-    func digests(of order: ListCommand, among nodes: [ReplicaID]) -> [ReplicaID: Result<UInt64, FileVisibilityError>] {
-        self.ask(.files(order, from: .max), of: nodes, milliseconds: Self.listMilliseconds).mapValues { reply in
-            switch reply {
-            case .splits(_, _, let digest): .success(digest)
-            case .unseen(let reason), .problem(let reason): .failure(FileVisibilityError(reason: reason))
-            default: .failure(FileVisibilityError(reason: "it sent an unexpected response"))
-            }
-        }
-    }
-
     /// Fetches a node's list of splits for an input, or returns nil if the node does not respond.
-    func list(_ order: ListCommand, on node: ReplicaID) -> Result<[Split], FileVisibilityError>? {
+    func list(_ order: ListCommand, on node: ReplicaID) throws(ConnectorError) -> [Split]? {
         for _ in 0..<Self.listTries {
-            if let result = self.take(order, from: node) { return result }
+            if let splits = try self.take(order, from: node) { return splits }
             if !self.isAwaited(node) { return nil }
         }
         return nil
@@ -144,7 +133,7 @@ struct FileSurvey: Sendable {
         isCancelled: @escaping @Sendable () -> Bool
     ) -> NodeReply? {
         let survey = FileSurvey(self.link) { self.isAwaited($0) && !isCancelled() }
-        return survey.ask(.inspect(order), of: [node], milliseconds: Self.listMilliseconds)[node]
+        return survey.ask(.inspect(order), of: [node])[node]
     }
 
     /// Returns the nodes that share a directory with this one, by checking whether they see a uniquely named marker in
@@ -154,25 +143,25 @@ struct FileSurvey: Sendable {
         let disk = LocalDisk()
         guard (try? disk.createDirectory(path)) != nil else { return [] }
         defer { disk.removeTree(path) }
-        let replies = self.ask(.hasDirectory(path), of: nodes)
+        let replies = self.ask(.hasDirectory(path), of: nodes, milliseconds: Self.quickMilliseconds)
         return Set(replies.filter { if case .done = $0.value { true } else { false } }.keys)
     }
 
     /// Fetches all pages of a node's list, or returns nil if the list was replaced in the meantime or the node did not
     /// respond.
-    private func take(_ order: ListCommand, from node: ReplicaID) -> Result<[Split], FileVisibilityError>? {
+    private func take(_ order: ListCommand, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
         var splits: [Split] = []
         var digest: UInt64?
         while true {
             let request = NodeRequest.files(order, from: splits.count)
-            let reply = self.ask(request, of: [node], milliseconds: Self.listMilliseconds)[node]
-            if case .unseen(let reason) = reply { return .failure(FileVisibilityError(reason: reason)) }
+            let reply = self.ask(request, of: [node])[node]
+            if case .unseen(let reason) = reply { throw .reported(reason, by: node) }
             guard case .splits(let page, let count, let list) = reply, digest == nil || digest == list,
                 !page.isEmpty || count == splits.count
             else { return nil }
             digest = list
             splits += page
-            if splits.count == count { return .success(splits) }
+            if splits.count == count { return splits }
         }
     }
 
@@ -188,7 +177,8 @@ struct FileSurvey: Sendable {
     }
 }
 
-/// The reason why a node cannot see an input.
-struct FileVisibilityError: Error, Hashable {
-    let reason: String
+extension ConnectorError {
+    static func reported(_ reason: String, by node: ReplicaID) -> ConnectorError {
+        ConnectorError(.user, retry: .never, "node \(node) reports: \(reason)")
+    }
 }

@@ -68,7 +68,11 @@ package struct CatalogClient {
             let reason =
                 isOwn
                 ? "node \(manager.node), which manages it, lost contact with the cluster's leader"
-                : Self.reason(ofTakingOver: known.manager, by: manager, drained: workers.monitor.fitness.drained)
+                : JobOwnership.reason(
+                    ofTakingOver: known.manager,
+                    by: manager,
+                    drained: workers.monitor.fitness.drained
+                )
             self.note(.move, because: reason, on: manager, epoch)
         }
         if job.runCount == 0 { workers.monitor.checkDisks() }
@@ -94,13 +98,6 @@ package struct CatalogClient {
     /// If no leader responds, the job is restarted, and the new run ends immediately.
     func end(_ ending: RunEnding, epoch: UInt64, whileWanted isWanted: () -> Bool) {
         _ = self.command(.end(self.job, epoch: epoch, ending.state, detail: ending.detail), whileWanted: isWanted)
-    }
-
-    private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID, drained: Set<UInt32>) -> String {
-        if last == JobCatalog.resumed { return "its replacement job did not start" }
-        guard let last, last != JobCatalog.noManager else { return "the node that managed it was stopped" }
-        if last.node != manager.node, drained.contains(last.node) { return NodeFault.drained(last).description }
-        return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }
 
     /// Records the reason for a restart in the log.

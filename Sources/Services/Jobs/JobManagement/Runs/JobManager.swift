@@ -1,7 +1,6 @@
 package import ClusterService
 package import CoreTypes
 internal import Environment
-internal import FoundationEssentials
 package import JobsCore
 internal import Locks
 internal import Platform
@@ -25,18 +24,9 @@ package final class JobManager: NodeService {
         var isStopped = false
         var slotsAskedAt: Duration?
 
-        /// The time at which unacknowledged commands were last resent.
-        var repeatedAt: Duration?
+        var repeats = Recurrence(every: .milliseconds(JobManager.repeatMilliseconds))
 
-        /// The jobs whose on-disk state the nodes were last instructed to retain.
-        var kept: KeptState?
         var observer: (@Sendable () -> Void)?
-    }
-
-    private struct KeptState: Hashable {
-        let jobs: [UInt64]
-        let newest: UInt64
-        let nodes: [ReplicaID]
     }
 
     private let node: ClusterNode
@@ -45,7 +35,6 @@ package final class JobManager: NodeService {
     private let openJobsChanged: @Sendable (Set<UInt64>) -> Void
     private let places: RunPlacements
     private let requests: JobRequestResponder
-    private let traces: NodeTraces
     private let histories = MetricHistories()
     private let state = Mutex(State())
     private let wakeup = Wakeup()
@@ -65,7 +54,6 @@ package final class JobManager: NodeService {
         traces: NodeTraces,
         openJobsChanged: @escaping @Sendable (Set<UInt64>) -> Void
     ) throws(ClusterError) {
-        self.traces = traces
         self.node = node
         self.openJobsChanged = openJobsChanged
         self.runner = runner
@@ -75,19 +63,17 @@ package final class JobManager: NodeService {
             self.workers = ClusterWorkers(
                 node: node,
                 id: id,
-                host: node.configuration.listen.host,
                 stateDirectory: keeper.directory,
-                logs: logs
+                logs: logs,
+                traces: traces
             )
-            self.places = RunPlacements(node: node, workers: self.workers)
+            self.places = RunPlacements(workers: self.workers)
             self.requests = JobRequestResponder(
                 workers: self.workers,
                 keeper: keeper,
                 savepoints: try SavepointCopier(node: node),
                 files: try FileViewer(runner.connectors(for: [:])),
-                traces: traces,
-                histories: self.histories,
-                slotCount: node.configuration.slotCount
+                histories: self.histories
             )
             try DetachedThread.start(name: "weir-memory") { [memory = self.workers.memory] in memory.run() }
             try self.thread.withLock { thread throws(EnvironmentError) in
@@ -124,9 +110,7 @@ package final class JobManager: NodeService {
         let left = Countdown(epochs.count)
         for (job, epoch) in epochs {
             let command = JobCommand.manage(job, epoch: epoch, JobCatalog.noManager)
-            self.node.post { node in
-                node.call(.command(command.encoded), group: JobCatalog.group) { _ in left.countDown() }
-            }
+            self.node.post(command) { _ in left.countDown() }
         }
         // Without a leader the commands are lost, but the other nodes soon detect that this node is gone.
         left.wait(milliseconds: Self.repeatMilliseconds)
@@ -173,15 +157,7 @@ package final class JobManager: NodeService {
     private func inspect() -> Bool {
         self.wakeup.wait(milliseconds: Self.repeatMilliseconds)
         self.workers.executeCommands()
-        let isDue = self.state.withLock { state in
-            let now = self.clock.now
-            guard state.repeatedAt.map({ now - $0 >= .milliseconds(Self.repeatMilliseconds) }) ?? true else {
-                return false
-            }
-            state.repeatedAt = now
-            return true
-        }
-        if isDue {
+        if self.state.withLock({ $0.repeats.isDue(at: self.clock.now) }) {
             self.workers.resendCommands()
             self.requests.files.dropOldLists()
             self.askManagers()
@@ -225,11 +201,9 @@ package final class JobManager: NodeService {
     private func askManagers() {
         let managers = self.state.withLock { $0.scheduler.otherManagers }
         for manager in managers {
-            self.node.post { node in
-                node.ask(NodeRequest.runs.bytes, of: manager, .jobs, milliseconds: Self.repeatMilliseconds) { result in
-                    guard let bytes = try? result.get(), case .jobs(let jobs) = try? NodeReply(bytes) else { return }
-                    self.state.withLock { $0.scheduler.heard(of: jobs, at: self.clock.now) }
-                }
+            self.node.post(.runs, to: manager, milliseconds: Self.repeatMilliseconds) { reply in
+                guard case .jobs(let jobs) = reply else { return }
+                self.state.withLock { $0.scheduler.heard(of: jobs, at: self.clock.now) }
             }
         }
     }
@@ -240,19 +214,17 @@ package final class JobManager: NodeService {
         let left = Countdown(targets.count)
         self.state.withLock { $0.scheduler.memory.keep(targets) }
         for target in targets {
-            self.node.post { node in
-                node.ask(NodeRequest.load.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { result in
-                    defer { left.countDown() }
-                    guard let reply = try? result.get(), case .bytes(let text) = try? NodeReply(reply) else { return }
-                    let load: NodeLoad? = try? JSONDecoder().decode(NodeLoad.self, from: Data(text))
-                    let (spare, count): (Int?, Int) = (load?.memory?.spareWorkers, load?.workers ?? 0)
-                    let holders = Set<String>(load?.memory?.holders.map(\.name) ?? [])
-                    let isAwaited = self.state.withLock { state in
-                        state.scheduler.memory.note(spareWorkers: spare, workers: count, holders: holders, of: target)
-                        return state.scheduler.awaitsMemory && spare != 0
-                    }
-                    if isAwaited { self.wakeup.signal() }
+            self.node.post(.load, to: target, milliseconds: Self.repeatMilliseconds) { reply in
+                defer { left.countDown() }
+                guard case .bytes = reply else { return }
+                let load = reply?.value(as: NodeLoad.self)
+                let (spare, count): (Int?, Int) = (load?.memory?.spareWorkers, load?.workers ?? 0)
+                let holders = Set<String>(load?.memory?.holders.map(\.name) ?? [])
+                let isAwaited = self.state.withLock { state in
+                    state.scheduler.memory.note(spareWorkers: spare, workers: count, holders: holders, of: target)
+                    return state.scheduler.awaitsMemory && spare != 0
                 }
+                if isAwaited { self.wakeup.signal() }
             }
         }
         return left
@@ -297,14 +269,13 @@ package final class JobManager: NodeService {
 
     private func begin(_ job: JobCatalog.Job) {
         let isStream = self.runner.definesStream(job.program)
-        let (node, runner, workers, traces) = (self.node, self.runner, self.workers, self.traces)
         let run: any ManagedRun =
             if !isStream {
-                ProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
-            } else if runner.usesNodeServices(job.program) {
-                MixedProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
+                ProgramRun(job, runner: self.runner, workers: self.workers)
+            } else if self.runner.usesNodeServices(job.program) {
+                MixedProgramRun(job, runner: self.runner, workers: self.workers)
             } else {
-                StreamProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
+                StreamProgramRun(job, runner: self.runner, workers: self.workers)
             }
         do {
             let thread = try WorkThread(name: isStream ? "weir-stream" : "weir-program")
@@ -325,17 +296,14 @@ package final class JobManager: NodeService {
     /// Instructs all nodes to remove job state that is no longer needed.
     private func broadcastRetainedJobs() {
         let nodes = self.workers.nodes.map(\.id)
-        let update = self.state.withLock { state -> (kept: KeptState, isNew: Bool)? in
-            guard let catalog = state.scheduler.ledCatalog, let newest = catalog.jobs.last?.id else { return nil }
-            let kept = KeptState(jobs: catalog.jobsWithState, newest: newest, nodes: nodes)
-            defer { state.kept = kept }
-            return (kept, state.kept != kept)
-        }
-        guard let update, update.isNew else { return }
-        let request = NodeRequest.keepOnly(update.kept.jobs, through: update.kept.newest)
+        guard let kept = self.state.withLock({ $0.scheduler.newRetention(on: nodes) }) else { return }
         // A node that misses this request receives another one after the next change.
         for target in nodes {
-            self.node.post { $0.ask(request.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { _ in } }
+            self.node.post(
+                .keepOnly(kept.jobs, through: kept.newest),
+                to: target,
+                milliseconds: Self.repeatMilliseconds
+            )
         }
     }
 

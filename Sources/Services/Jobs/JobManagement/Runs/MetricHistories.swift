@@ -6,13 +6,12 @@ internal import Locks
 /// Isolation: any thread.
 final class MetricHistories: Sendable {
     private struct State {
-        var notedAt: Duration?
+        var samples = Recurrence(every: .seconds(2))
         var sampleCount = 0
         var jobs: [UInt64: [MetricSeries]] = [:]
     }
 
     private let state = Mutex(State())
-    private static let interval = Duration.seconds(2)
     private static let viewPeriod = 5
 
     /// The maximum number of series per job.
@@ -22,13 +21,8 @@ final class MetricHistories: Sendable {
 
     /// Samples the metrics of the given runs if a sample is due, and discards the histories of all other jobs.
     func note(_ runs: [UInt64: any ManagedRun], at now: Duration) {
-        let isDue = self.state.withLock { state in
-            guard state.notedAt.map({ now - $0 >= Self.interval }) ?? true else { return false }
-            state.notedAt = now
-            state.sampleCount += 1
-            return true
-        }
-        guard isDue else { return }
+        guard self.state.withLock({ $0.samples.isDue(at: now) }) else { return }
+        self.state.withLock { $0.sampleCount += 1 }
         // There may be many views, so they are sampled less often.
         let includesViews = self.state.withLock { $0.sampleCount % Self.viewPeriod == 0 }
         let reports = runs.mapValues { includesViews || ($0 as? StreamProgramRun)?.isView != true ? $0.progress : nil }

@@ -5,7 +5,6 @@ internal import JobExecution
 internal import JobsCore
 internal import Locks
 internal import Platform
-internal import Telemetry
 
 /// One run of a program that has streams and also uses actors, data or other services of the nodes.
 ///
@@ -29,19 +28,12 @@ final class MixedProgramRun: ManagedRun {
     private let streams: StreamProgramRun
     private let state = Mutex(State())
 
-    init(
-        _ job: JobCatalog.Job,
-        node: ClusterNode,
-        runner: any ProgramRunner,
-        workers: ClusterWorkers,
-        traces: NodeTraces
-    ) {
+    init(_ job: JobCatalog.Job, runner: any ProgramRunner, workers: ClusterWorkers) {
         self.job = job
         self.workers = workers
-        self.catalog = CatalogClient(node: node, job: job.id)
-        let delegated = self.delegated
-        self.topLevel = ProgramRun(job, node: node, runner: runner, workers: workers, traces: traces, delegated)
-        self.streams = StreamProgramRun(job, node: node, runner: runner, workers: workers, traces: traces, delegated)
+        self.catalog = CatalogClient(node: workers.node, job: job.id)
+        self.topLevel = ProgramRun(job, runner: runner, workers: workers, self.delegated)
+        self.streams = StreamProgramRun(job, runner: runner, workers: workers, self.delegated)
     }
 
     var epoch: UInt64? { self.state.withLock { $0.epoch } }

@@ -76,7 +76,7 @@ final class ProgramMembers: Sendable {
 
     /// Returns the command that gives the program's batch jobs the workers that they would have without its streams.
     func batchCapacity(of program: JobSubmission) -> [ProgramCommand] {
-        guard !self.workers.isClusterMixed, !program.isView else { return [] }
+        guard !self.workers.versions.isMixed, !program.isView else { return [] }
         let needs = NodeNeeds(labels: program.labels)
         let nodes = self.workers.nodes.meeting(needs)
         let count = self.workers.count(wanted: program.settings.workerCount ?? max(nodes.count, 1), on: needs)
@@ -152,7 +152,7 @@ final class ProgramMembers: Sendable {
         let usual: ReplicaID? =
             nodes.isEmpty ? nil : candidates.contains(nodes[place]) ? nodes[place] : candidates.first
         if !isBatch { self.state.withLock { $0.nodes[number] = usual } }
-        let launched = self.workers.launchMember(
+        let launched = self.workers.launch(
             worker,
             of: self.job,
             on: layout.needs,

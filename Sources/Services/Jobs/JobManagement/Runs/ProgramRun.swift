@@ -79,7 +79,6 @@ final class ProgramRun: ManagedRun {
     private let catalog: CatalogClient
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
-    private let traces: NodeTraces
 
     /// The delegate that runs the program's streams, or nil if the program has none.
     private let streams: DelegatedStreams?
@@ -93,23 +92,16 @@ final class ProgramRun: ManagedRun {
     private let retries = RetryBoard()
     private let clock = SystemMonotonicClock()
 
-    init(
-        _ job: JobCatalog.Job,
-        node: ClusterNode,
-        runner: any ProgramRunner,
-        workers: ClusterWorkers,
-        traces: NodeTraces,
-        _ streams: DelegatedStreams? = nil
-    ) {
+    init(_ job: JobCatalog.Job, runner: any ProgramRunner, workers: ClusterWorkers, _ streams: DelegatedStreams? = nil)
+    {
         self.streams = streams
         self.isOnTrial = job.handover != nil && streams == nil
         self.before = job.workers
         self.sites = job.sites
         self.job = job.withoutNodes
-        self.catalog = CatalogClient(node: node, job: job.id)
+        self.catalog = CatalogClient(node: workers.node, job: job.id)
         self.runner = runner
         self.workers = workers
-        self.traces = traces
     }
 
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
@@ -168,6 +160,9 @@ final class ProgramRun: ManagedRun {
         ].compactMap(\.self)
     }
 
+    private func isWanted() -> Bool { self.state.withLock { $0.end == nil } }
+    private func isCurrent() -> Bool { self.state.withLock { $0.end != .abandoned } }
+
     private func finish(_ end: End) {
         let program = self.state.withLock { state in
             state.end = state.end ?? end
@@ -183,8 +178,7 @@ final class ProgramRun: ManagedRun {
     typealias Conclusion = (JobCatalog.Job.State, ProgramReport, _ failure: String?) -> RunEnding
 
     func run() {
-        let isWanted = { self.state.withLock { $0.end != .abandoned } }
-        guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: isWanted) else { return }
+        guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: self.isCurrent) else { return }
         self.run(epoch: epoch) { RunEnding($0, $1, failure: $2) }
     }
 
@@ -199,7 +193,7 @@ final class ProgramRun: ManagedRun {
             }
         }
         self.state.withLock { $0.epoch = epoch }
-        let span = self.traces.recorder.begin(run: self.job, epoch: epoch)
+        let span = self.workers.traces.recorder.begin(run: self.job, epoch: epoch)
         if self.isOnTrial {
             do { try DetachedThread.start(name: "weir-trial") { self.confirmWhenStarted(epoch) } } catch {
                 _ = self.command(.confirm(self.job.id, epoch: epoch))
@@ -234,9 +228,7 @@ final class ProgramRun: ManagedRun {
     private func run(_ epoch: UInt64, under span: OpenSpan, _ conclude: Conclusion) -> String? {
         var report = self.makeReport()
         func end(_ state: JobCatalog.Job.State, _ failure: String?) -> String? {
-            self.catalog.end(conclude(state, report, failure), epoch: epoch) {
-                self.state.withLock { $0.end != .abandoned }
-            }
+            self.catalog.end(conclude(state, report, failure), epoch: epoch, whileWanted: self.isCurrent)
             return failure
         }
         let source = SourceFile(name: self.job.program.name, bytes: self.job.program.source)
@@ -248,7 +240,7 @@ final class ProgramRun: ManagedRun {
         var attempt: ProgramAttempt
         do {
             attempt = try self.makeAttempt(epoch)
-            attempt.trace = SpanParent(span.traceContext, recorder: self.traces.recorder)
+            attempt.trace = SpanParent(span.traceContext, recorder: self.workers.traces.recorder)
         } catch {
             return end(.failed, "\(error)")
         }
@@ -259,7 +251,7 @@ final class ProgramRun: ManagedRun {
             attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? []).filter { !BatchLedger.isLine($0) }
             let startedAt = self.clock.now
             let outcome = self.run(program, attempt, report)
-            guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }
+            guard self.isCurrent() else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
             let mayBeLocked = self.job.runCount > 0 && self.clock.now - startedAt < Self.quickFailure
             // The next attempt avoids a disk that has filled up during this one.
@@ -293,7 +285,7 @@ final class ProgramRun: ManagedRun {
     /// Waits before a retry, and returns false if the run has been cancelled or abandoned.
     private func pause(_ milliseconds: Int64) -> Bool {
         self.wakeup.wait(milliseconds: milliseconds)
-        return self.state.withLock { $0.end == nil }
+        return self.isWanted()
     }
 
     /// Runs a checked program, or the statements of a SQL job if `program` is nil.
@@ -303,9 +295,7 @@ final class ProgramRun: ManagedRun {
         let link = JobsLink(self.catalog.node)
         let use = ClusterFiles.Use.program(report, link.ownJob(self.job.id, epoch: attempt.epoch))
         let files = self.retries.run {
-            ClusterFiles(link, for: use, labels: self.job.program.labels, before: self.before) {
-                self.state.withLock { $0.end == nil }
-            }
+            ClusterFiles(link, for: use, labels: self.job.program.labels, before: self.before, isWanted: self.isWanted)
         }
         var attempt = attempt
         attempt.cluster.files = files
@@ -328,11 +318,11 @@ final class ProgramRun: ManagedRun {
 
     private func makeAttempt(_ epoch: UInt64) throws(PeerRefusal) -> ProgramAttempt {
         let survey = FileSurvey(JobsLink(self.catalog.node)) { [workers] node in
-            self.state.withLock { $0.end == nil }
+            self.isWanted()
                 && (node == workers.id || workers.nodes.contains { $0.id == node })
         }
         var needs = NodeNeeds(labels: self.job.program.labels)
-        let files = self.runner.files(of: self.job.program) { self.state.withLock { $0.end == nil } }
+        let files = self.runner.files(of: self.job.program, isWanted: self.isWanted)
         let locality = survey.locality(
             of: files.inputs,
             among: self.workers.nodes.meeting(needs).map(\.id)
@@ -357,7 +347,7 @@ final class ProgramRun: ManagedRun {
             mayCommit: { self.command(.commit(self.job.id, epoch: epoch, outputs: $0)) != nil },
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
-        (cluster.job, cluster.isMixed) = (self.job.id, self.workers.isClusterMixed)
+        (cluster.job, cluster.isMixed) = (self.job.id, self.workers.versions.isMixed)
         cluster.place = "node \(self.workers.id)"
         cluster.outputID = "job-\(self.job.id)-\(self.job.program.submittedAt ?? 0)"
         cluster.streams = self.streams
@@ -374,7 +364,7 @@ final class ProgramRun: ManagedRun {
     // MARK: The catalog
 
     private func command(_ command: JobCommand) -> UInt64? {
-        self.catalog.command(command) { self.state.withLock { $0.end != .abandoned } }
+        self.catalog.command(command, whileWanted: self.isCurrent)
     }
 }
 

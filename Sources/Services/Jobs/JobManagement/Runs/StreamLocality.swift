@@ -12,7 +12,6 @@ struct StreamLocality {
     private let files: ProgramFiles
     private let job: UInt64
     let labels: NodeLabels
-    private let link: JobsLink
     private let workers: ClusterWorkers
 
     /// The nodes and the writer for which the last survey was made.
@@ -31,11 +30,10 @@ struct StreamLocality {
     /// The interval between the queries to nodes that have not replied.
     private static let surveyInterval = Duration.seconds(5)
 
-    init(_ files: ProgramFiles, of job: JobCatalog.Job, _ link: JobsLink, _ workers: ClusterWorkers) {
+    init(_ files: ProgramFiles, of job: JobCatalog.Job, _ workers: ClusterWorkers) {
         self.files = files
         self.job = job.id
         self.labels = job.program.labels
-        self.link = link
         self.workers = workers
     }
 
@@ -49,7 +47,9 @@ struct StreamLocality {
             nodes: labelled, absent: absent, writer: writes ? writer?.id.node : nil, job: writes ? newest?.job : nil
         )
         if self.surveyed.map({ $0 != key }) ?? true || self.nextSurveyAt.map({ now >= $0 }) ?? false {
-            let survey = FileSurvey(self.link) { [workers] node in workers.nodes.contains { $0.id == node } }
+            let survey = FileSurvey(JobsLink(self.workers.node)) { [workers] node in
+                workers.nodes.contains { $0.id == node }
+            }
             let locality = survey.locality(of: self.files.inputs, among: labelled.map(\.id))
             self.nextSurveyAt = locality.silent.isEmpty ? nil : now + Self.surveyInterval
             // Assume that a node that did not reply still sees the same files.
@@ -81,7 +81,8 @@ struct StreamLocality {
     ) {
         var found: Set<UInt32> = self.files.isIncomplete ? [] : Set(nodes.map(\.id.node))
         for directory in self.files.streamOutputs {
-            let replies = survey.ask(.file(.probe([directory + "/*"], isDetailed: true)), of: nodes.map(\.id))
+            let request = NodeRequest.file(.probe([directory + "/*"], isDetailed: true))
+            let replies = survey.ask(request, of: nodes.map(\.id), milliseconds: FileSurvey.quickMilliseconds)
             if replies.count < nodes.count { self.nextSurveyAt = now + Self.surveyInterval }
             var views: [UInt32: OutputHome.View] = [:]
             for node in nodes {

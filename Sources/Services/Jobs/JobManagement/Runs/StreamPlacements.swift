@@ -24,15 +24,7 @@ final class StreamPlacements: Sendable {
         var free = FreeSlots()
 
         mutating func count() {
-            var free = self.slots
-            for (job, nodes) in self.workers {
-                // The log lists the program's node first, followed by the nodes of additional workers.
-                let others = self.own[job] == nil ? nodes[...] : nodes.dropFirst()
-                for node in others { free[node, default: 0] -= 1 }
-            }
-            for case let node? in self.own.values { free[node, default: 0] -= 1 }
-            let full = self.capacities.filter { self.slots[$0, default: 0] - free[$0, default: 0] >= $1 }
-            self.free = FreeSlots(free, lackingMemory: Set(full.keys))
+            self.free = FreeSlots(slots: self.slots, capacities: self.capacities, workers: self.workers, own: self.own)
         }
     }
 

@@ -44,11 +44,9 @@ final class StreamProgramRun: ManagedRun {
 
     /// The job as recorded in the log when this run was created.
     private let job: JobCatalog.Job
-    private let node: ClusterNode
     private let catalog: CatalogClient
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
-    private let traces: NodeTraces
     private let copies: CheckpointCopies
     private let members: ProgramMembers
 
@@ -64,20 +62,16 @@ final class StreamProgramRun: ManagedRun {
 
     init(
         _ job: JobCatalog.Job,
-        node: ClusterNode,
         runner: any ProgramRunner,
         workers: ClusterWorkers,
-        traces: NodeTraces,
         _ delegated: DelegatedStreams? = nil
     ) {
         self.delegated = delegated
-        self.copies = CheckpointCopies(node: node, job: job.id)
+        self.copies = CheckpointCopies(node: workers.node, job: job.id)
         self.runner = runner
         self.job = job.withoutNodes
-        self.node = node
-        self.catalog = CatalogClient(node: node, job: job.id)
+        self.catalog = CatalogClient(node: workers.node, job: job.id)
         self.workers = workers
-        self.traces = traces
         self.state = Mutex(State(isOnTrial: job.handover != nil))
         self.members = ProgramMembers(of: job.id, workers, needs: NodeNeeds(labels: job.program.labels))
     }
@@ -117,7 +111,7 @@ final class StreamProgramRun: ManagedRun {
         let now = SystemWallClock().millisecondsSince1970
         let streams =
             reports.hasReported || isExpectingStreams
-            ? reports.statuses(placeholder: name, now: now, clockProblem: self.node.clockProblem) : []
+            ? reports.statuses(placeholder: name, now: now, clockProblem: self.workers.node.clockProblem) : []
         let startup =
             isExpectingStreams && !reports.hasOutage
             ? JobStartup("no stream is running yet: the job \(situation)")
@@ -190,8 +184,8 @@ final class StreamProgramRun: ManagedRun {
                 isNew: self.job.runCount == 0,
                 configuration: Self.supervision(self.program.restart)
             ),
-            locality: StreamLocality(files, of: job, JobsLink(self.node), self.workers),
-            spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
+            locality: StreamLocality(files, of: job, self.workers),
+            spans: StreamRunSpans(self.workers.traces.recorder.begin(run: job, epoch: epoch))
         )
         if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
         runState.supervisor.failsFast = job.handover == .starting
@@ -206,10 +200,7 @@ final class StreamProgramRun: ManagedRun {
             for input in runState.trial?.admit(inputs) ?? inputs { self.step(input, &runState) }
             self.members.settleLoss(at: now) { self.step($0, &runState) }
             self.sendRequests(&runState)
-            let refused = self.state.withLock { state in
-                defer { state.refused = [] }
-                return state.refused
-            }
+            let refused = self.state.withLock { exchange(&$0.refused, with: []) }
             for checkpoint in refused { self.log(checkpoint, epoch) }
             self.copies.poll { self.enqueue($0) }
             if now - runState.aliveAt >= Self.aliveMilliseconds {
@@ -314,7 +305,7 @@ final class StreamProgramRun: ManagedRun {
         case .giveUp(let reason): self.end(RunEnding(.failed, failure: reason), &runState)
         case .abandon: runState.isOver = true
         case .restart(let restart): self.recordRestart(restart, runState.epoch)
-        case .note(let text): self.node.note("job-\(self.id) \(text)")
+        case .note(let text): self.workers.node.note("job-\(self.id) \(text)")
         }
     }
 
@@ -326,7 +317,7 @@ final class StreamProgramRun: ManagedRun {
             if !RestoredFault.restartWithoutReason.isActive { state.unloggedReason = reason }
             state.reports.noteRestart(isFailure: restart.isFailure)
         }
-        self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
+        self.workers.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
         let fault = restart.detail.map { ProgramResult(json: $0)?.knownFault ?? .other } ?? .interrupted
         self.catalog.note(restart.isFailure ? .failure : .move, because: reason, fault: fault, on: node, epoch) {
@@ -429,10 +420,11 @@ final class StreamProgramRun: ManagedRun {
             ) { self.take($0, incarnation: number, reply: $1) }
             runState.listener = listener
             let port = try listener.listen(on: self.workers.host)
-            runState.worker = self.workers.launchProgram(
-                self.id,
-                incarnation: number,
-                on: node,
+            runState.worker = self.workers.launch(
+                WorkerID(place: 0, incarnation: number),
+                of: self.id,
+                at: node,
+                isProgram: true,
                 manager: ManagerAddress(host: self.workers.host, port: port, token: token)
             ) { end in
                 let isNodeLost = end == .stoppedWithNode || !self.workers.nodes.contains { $0.id == node }
@@ -483,12 +475,12 @@ final class StreamProgramRun: ManagedRun {
         case .release(let number): self.members.release(number)
         case .span(let span):
             self.state.withLock { $0.spans.note(span) }
-            self.traces.store.add(span)
+            self.workers.traces.store.add(span)
         }
     }
 
     /// Ends the open spans of a process that has exited.
     private func endSpans(because reason: String) {
-        for span in self.state.withLock({ $0.spans.end(failure: reason) }) { self.traces.store.add(span) }
+        for span in self.state.withLock({ $0.spans.end(failure: reason) }) { self.workers.traces.store.add(span) }
     }
 }

@@ -6,6 +6,7 @@ internal import JobsCore
 internal import Locks
 internal import Platform
 internal import SecureChannels
+internal import Telemetry
 internal import WorkerService
 
 /// One node's view of the cluster's worker processes.
@@ -72,7 +73,8 @@ final class ClusterWorkers: Sendable {
         let number: UInt64
     }
 
-    private let node: ClusterNode
+    let node: ClusterNode
+    let traces: NodeTraces
 
     /// The ID of this node.
     let id: ReplicaID
@@ -91,12 +93,13 @@ final class ClusterWorkers: Sendable {
     /// The epoch of the first run that this node has managed since it started.
     let firstEpoch = Mutex(UInt64.max)
     let memory: WorkerMemory
-    private let state: Mutex<State>
+    private let state = Mutex(State())
 
     /// A signal that a worker has exited.
     private let wakeup = Wakeup()
 
-    init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
+    init(node: ClusterNode, id: ReplicaID, stateDirectory: String, logs: WorkerLogs, traces: NodeTraces) {
+        self.traces = traces
         self.logs = logs
         self.monitor = NodeMonitor(node: node, id: id)
         self.commits = CheckpointCommits(node: node)
@@ -104,8 +107,7 @@ final class ClusterWorkers: Sendable {
         self.stateDirectory = stateDirectory
         self.node = node
         self.id = id
-        self.host = host
-        self.state = Mutex(State())
+        self.host = node.configuration.listen.host
     }
 
     /// The TLS configuration from this node's current credentials, or nil if the cluster has no credentials.
@@ -158,23 +160,13 @@ final class ClusterWorkers: Sendable {
     func askForSlots(onEvent: @escaping @Sendable () -> Void) {
         self.node.post { self.versions.check(on: $0) { _ in } }
         for target in self.nodes.map(\.id) {
-            self.node.post { node in
-                node.ask(NodeRequest.slots.bytes, of: target, .jobs, milliseconds: Self.slotMilliseconds) { result in
-                    guard let bytes = try? result.get() else { return }
-                    var count: Int?
-                    if case .size(let size) = try? NodeReply(bytes) { count = Int(clamping: size) }
-                    let isNew = self.state.withLock { state in
-                        defer { state.slots[target] = .some(count) }
-                        return state.slots[target] != .some(count)
-                    }
-                    if isNew { onEvent() }
-                }
+            self.node.post(.slots, to: target, milliseconds: Self.slotMilliseconds) { reply in
+                guard let reply else { return }
+                let count: Int? = if case .size(let size) = reply { Int(clamping: size) } else { nil }
+                if self.state.withLock({ $0.slots.updateValue(count, forKey: target) }) != .some(count) { onEvent() }
             }
         }
     }
-
-    /// Whether some node ran an earlier release at the last request for slots.
-    var isClusterMixed: Bool { self.versions.isMixed }
 
     private static let slotMilliseconds: Int64 = 1_000
 
@@ -218,18 +210,6 @@ final class ClusterWorkers: Sendable {
 
     // MARK: Locally managed jobs
 
-    /// Starts a worker for subtasks, on the given node or else on any suitable one.
-    func launchMember(
-        _ worker: WorkerID,
-        of job: UInt64,
-        on needs: NodeNeeds,
-        at target: ReplicaID?,
-        manager: ManagerAddress,
-        onEnd: @escaping @Sendable (ProcessEnd) -> Void
-    ) -> any LaunchedWorker {
-        self.order(worker, of: job, on: target ?? (needs.isEmpty ? self.id : nil), needs, manager, onEnd)
-    }
-
     /// Returns the nodes of a job's workers by worker index, or an empty array if any worker has no node yet.
     func nodes(of job: UInt64) -> [ReplicaID] {
         let own = self.state.withLock { $0.ordered.values.filter { $0.order.job == job && !$0.order.isEnd } }
@@ -266,36 +246,20 @@ final class ClusterWorkers: Sendable {
         self.resendCommands()
     }
 
-    /// Starts the worker that runs an entire streaming program.
+    /// Starts a worker on the given node, or else on any suitable one.
     ///
-    /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
-    func launchProgram(
-        _ job: UInt64,
-        incarnation: Int,
-        on target: ReplicaID,
+    /// The worker runs an entire streaming program if `isProgram` is true. For `onEnd`, see
+    /// ``WorkerLauncher/launch(_:manager:onEnd:)``.
+    func launch(
+        _ worker: WorkerID,
+        of job: UInt64,
+        on needs: NodeNeeds = NodeNeeds(),
+        at target: ReplicaID?,
+        isProgram: Bool = false,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) -> any LaunchedWorker {
-        self.order(
-            WorkerID(place: 0, incarnation: incarnation),
-            of: job,
-            on: target,
-            NodeNeeds(),
-            isProgram: true,
-            manager,
-            onEnd
-        )
-    }
-
-    private func order(
-        _ worker: WorkerID,
-        of job: UInt64,
-        on target: ReplicaID?,
-        _ needs: NodeNeeds,
-        isProgram: Bool = false,
-        _ manager: ManagerAddress,
-        _ onEnd: @escaping @Sendable (ProcessEnd) -> Void
-    ) -> any LaunchedWorker {
+        let target = target ?? (needs.isEmpty ? self.id : nil)
         let number = self.state.withLock { state in
             state.lastNumber += 1
             var order = WorkerProcessCommand(number: state.lastNumber)
@@ -380,10 +344,7 @@ final class ClusterWorkers: Sendable {
 
     /// Executes the queued commands, which start and terminate processes.
     func executeCommands() {
-        let commands = self.state.withLock { state in
-            defer { state.commands = [] }
-            return state.commands
-        }
+        let commands = self.state.withLock { exchange(&$0.commands, with: []) }
         for (order, manager) in commands { self.carryOut(order, for: manager) }
     }
 
@@ -412,7 +373,11 @@ final class ClusterWorkers: Sendable {
         let seat = self.memory.add(workerOf: order.job)
         (launcher.memorySeat, launcher.isClusterMixed) = (seat?.seat, order.isClusterMixed)
         launcher.omitsSections = !self.versions.hasSections
-        let release: @Sendable () -> Void = { if let seat { self.memory.remove(seat.number) } }
+        let finish: @Sendable (ProcessEnd) -> Void = { end in
+            if let seat { self.memory.remove(seat.number) }
+            self.noteEnd(of: worker, end)
+            notify(end)
+        }
         do {
             // Hold the lock until the process is registered, so that an immediate exit is handled after the
             // registration.
@@ -420,9 +385,7 @@ final class ClusterWorkers: Sendable {
                 let process = try launcher.launch(id, manager: address) { end in
                     let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
                     self.logs.note("\(name), \(end.text)", of: order.job)
-                    release()
-                    self.noteEnd(of: worker, end)
-                    notify(end)
+                    finish(end)
                 }
                 if let seat { self.memory.note(process: process.identifier, of: seat.number) }
                 self.logs.note("\(name), started as \(process.summary)", of: order.job)
@@ -430,10 +393,7 @@ final class ClusterWorkers: Sendable {
             }
             notify(nil)
         } catch {
-            let end = ProcessEnd.other("could not be started: \(error)")
-            release()
-            self.noteEnd(of: worker, end)
-            notify(end)
+            finish(.other("could not be started: \(error)"))
         }
     }
 

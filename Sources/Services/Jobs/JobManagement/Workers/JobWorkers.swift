@@ -12,14 +12,13 @@ final class JobWorkers: WorkerLauncher {
     private struct State {
         /// The nodes on which all of the job's files have appeared since the listing.
         var readers: Set<ReplicaID> = []
-        var surveyedAt: Duration?
+
+        /// The schedule of the queries while a worker is waiting for a node.
+        var surveys = Recurrence(every: .seconds(5))
 
         /// The token by which the job identifies its workers, or nil before the first launch.
         var token: JobToken?
     }
-
-    /// The interval between queries while a worker is waiting for a node.
-    private static let surveyInterval = Duration.seconds(5)
 
     private let job: UInt64
     private let needs: NodeNeeds
@@ -29,7 +28,6 @@ final class JobWorkers: WorkerLauncher {
     private let before: [ReplicaID]
     private let placement: InputPlacement?
     private let state = Mutex(State())
-    private let clock = SystemMonotonicClock()
 
     init(
         of job: UInt64,
@@ -61,7 +59,7 @@ final class JobWorkers: WorkerLauncher {
         }
         let nodes = self.workers.nodes.meeting(needs).map(\.id).sparing(self.avoided)
         let target = worker.node(among: nodes, before: self.before)
-        return self.workers.launchMember(worker, of: self.job, on: needs, at: target, manager: manager, onEnd: onEnd)
+        return self.workers.launch(worker, of: self.job, on: needs, at: target, manager: manager, onEnd: onEnd)
     }
 
     private var avoided: [ReplicaID: NodeFault] {
@@ -72,15 +70,13 @@ final class JobWorkers: WorkerLauncher {
     ///
     /// Nodes may have joined, or may be able to see more files than before.
     func retryPlacement() {
-        let (now, state) = (self.clock.now, self.state.withLock { $0 })
-        if let token = state.token, case let avoided = self.avoided, !avoided.isEmpty {
-            self.workers.evict(token, from: avoided)
-        }
-        guard let placement, let token = state.token, self.workers.hasWaiting(token),
-            state.surveyedAt.map({ now - $0 >= Self.surveyInterval }) ?? true
+        guard let token = self.state.withLock({ $0.token }) else { return }
+        self.workers.evict(token, from: self.avoided)
+        guard let placement, self.workers.hasWaiting(token),
+            self.state.withLock({ $0.surveys.isDue(at: SystemMonotonicClock().now) })
         else { return }
         let readers = placement.findReaders(self.workers.nodes.meeting(self.needs).map(\.id))
-        self.state.withLock { ($0.readers, $0.surveyedAt) = (readers, now) }
+        self.state.withLock { $0.readers = readers }
         self.workers.widen(token, by: readers)
     }
 }

@@ -8,7 +8,7 @@ internal import WireFormat
 internal import WorkerService
 
 /// The tests that a manager asks of a node.
-struct ProbeRequest: Hashable, Sendable {
+struct ProbeRequest: Hashable, Sendable, MessageField {
     var peers: [UInt32] = []
     var addresses: [String] = []
 
@@ -31,14 +31,6 @@ struct ProbeRequest: Hashable, Sendable {
             isThorough: try reader.readFlag()
         )
     }
-}
-
-/// What one manager knows about the nodes, by their numbers.
-struct FitnessReport: Codable, Sendable {
-    let isLeader: Bool
-    let drained: Set<UInt32>
-    let silent: [UInt32]
-    var problems: [UInt32: [String]] = [:]
 }
 
 /// The shell of ``NodeFitness``, which probes the nodes for this manager, and responds to the probes of others.
@@ -73,16 +65,7 @@ final class NodeMonitor: Sendable {
 
     private var now: Int64 { Int64(SystemMonotonicClock().now / .milliseconds(1)) }
 
-    var report: FitnessReport {
-        let (fitness, isLeader) = self.state.withLock { ($0.fitness, $0.isLeader) }
-        var report = FitnessReport(isLeader: isLeader, drained: fitness.drained, silent: fitness.silent.map(\.node))
-        for (faults, suffix) in [(fitness.active, ""), (fitness.recent, " (not in the latest probe)")] {
-            for fault in faults {
-                for node in fault.nodes { report.problems[node.node, default: []].append("\(fault)\(suffix)") }
-            }
-        }
-        return report
-    }
+    var report: FitnessReport { self.state.withLock { $0.fitness.report(isLeader: $0.isLeader) } }
 
     func follow(_ catalog: JobCatalog, isLeader: Bool) {
         self.state.withLock { ($0.fitness.drained, $0.isLeader) = (catalog.drained, isLeader) }
@@ -152,12 +135,9 @@ final class NodeMonitor: Sendable {
         finish: @escaping @Sendable ([ReplicaID: NodeProbe]) -> Void
     ) {
         let replies = Gathering([ReplicaID: NodeProbe](), count: nodes.count, finish)
-        self.node.post { node in
-            for target in nodes {
-                node.ask(NodeRequest.probe(request).bytes, of: target, .jobs, milliseconds: milliseconds) { result in
-                    let probe = (try? result.get()).map { JobsClient.value($0, as: NodeProbe.self) ?? NodeProbe() }
-                    replies.add { $0[target] = probe }
-                }
+        for target in nodes {
+            self.node.post(.probe(request), to: target, milliseconds: milliseconds) { reply in
+                replies.add { $0[target] = reply.map { $0.value(as: NodeProbe.self) ?? NodeProbe() } }
             }
         }
     }
@@ -171,13 +151,11 @@ final class NodeMonitor: Sendable {
         let (addresses, timeout) = (request.addresses.prefix(ProbeRequest.limit), self.timeouts.connection)
         let probe = Gathering(NodeProbe(), count: peers.count + addresses.count + 1, give)
         for peer in peers {
-            self.node.post { node in
-                node.ask(NodeRequest.slots.bytes, of: peer, .jobs, milliseconds: timeout) { result in
-                    guard self.state.withLock({ $0.nodes.contains(peer) }) else { return probe.add { _ in } }
-                    let isSilent = (try? result.get()) == nil
-                    SilentPeers.note(peer, of: self.node, isSilent: isSilent, timeout: .milliseconds(timeout))
-                    probe.add { if isSilent { $0.silentPeers.insert(peer.node) } }
-                }
+            self.node.post(.slots, to: peer, milliseconds: timeout) { reply in
+                guard self.state.withLock({ $0.nodes.contains(peer) }) else { return probe.add { _ in } }
+                let isSilent = reply == nil
+                SilentPeers.note(peer, of: self.node, isSilent: isSilent, timeout: .milliseconds(timeout))
+                probe.add { if isSilent { $0.silentPeers.insert(peer.node) } }
             }
         }
         for address in addresses {

@@ -110,3 +110,13 @@ package struct ManagerWatch: Sendable {
         self.runs[job.id].map { $0.epoch == job.epoch && now - $0.confirmedAt >= self.silenceLimit } ?? false
     }
 }
+
+extension JobOwnership {
+    /// Returns why `manager` restarts a job that `last` has managed.
+    package static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID, drained: Set<UInt32>) -> String {
+        if last == JobCatalog.resumed { return "its replacement job did not start" }
+        guard let last, last != JobCatalog.noManager else { return "the node that managed it was stopped" }
+        if last.node != manager.node, drained.contains(last.node) { return NodeFault.drained(last).description }
+        return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
+    }
+}

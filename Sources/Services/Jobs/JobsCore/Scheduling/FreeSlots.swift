@@ -15,6 +15,26 @@ package struct FreeSlots: Hashable, Sendable {
         (self.counts, self.lackingMemory) = (counts, lackingMemory)
     }
 
+    /// Subtracts the `workers` in the log from the slots, except that `own` has the present node of each local program.
+    ///
+    /// `capacities` has the number of workers for which each node has memory.
+    package init(
+        slots: [ReplicaID: Int],
+        capacities: [ReplicaID: Int],
+        workers: [UInt64: [ReplicaID]],
+        own: [UInt64: ReplicaID?]
+    ) {
+        var free = slots
+        for (job, nodes) in workers {
+            // The log lists the program's node first, followed by the nodes of additional workers.
+            let others = own[job] == nil ? nodes[...] : nodes.dropFirst()
+            for node in others { free[node, default: 0] -= 1 }
+        }
+        for case let node? in own.values { free[node, default: 0] -= 1 }
+        let full = capacities.filter { slots[$0, default: 0] - free[$0, default: 0] >= $1 }
+        self.init(free, lackingMemory: Set(full.keys))
+    }
+
     private func count(of node: ReplicaID) -> Int { self.counts[node] ?? 0 }
 
     /// Returns the node with the most free slots, among those with spare memory if there are any.

@@ -68,6 +68,9 @@ package struct JobScheduler: Sendable {
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
 
+    /// The jobs whose on-disk state the nodes were last instructed to retain.
+    private var retention: (jobs: [UInt64], newest: UInt64, nodes: [ReplicaID])?
+
     package init(timeoutScale: Int = 1) { self.watch = ManagerWatch(timeoutScale: timeoutScale) }
 
     // MARK: Inputs
@@ -179,5 +182,16 @@ package struct JobScheduler: Sendable {
                 nodes: eligible.sparing(self.avoided)
             )
         }
+    }
+}
+
+extension JobScheduler {
+    /// Returns the jobs whose state the nodes must retain, if this node is the leader and has to instruct them again.
+    package mutating func newRetention(on nodes: [ReplicaID]) -> (jobs: [UInt64], newest: UInt64)? {
+        guard let catalog = self.ledCatalog, let newest = catalog.jobs.last?.id else { return nil }
+        let next = (jobs: catalog.jobsWithState, newest: newest, nodes: nodes)
+        if let retention, retention == next { return nil }
+        self.retention = next
+        return (next.jobs, newest)
     }
 }

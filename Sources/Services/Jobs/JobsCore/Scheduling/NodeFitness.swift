@@ -203,3 +203,23 @@ extension [NodeFault] {
         self.contains(.link(first, second)) || self.contains(.link(second, first))
     }
 }
+
+/// What one manager knows about the nodes, by their numbers.
+package struct FitnessReport: Codable, Sendable {
+    package let isLeader: Bool
+    package let drained: Set<UInt32>
+    package let silent: [UInt32]
+    package var problems: [UInt32: [String]] = [:]
+}
+
+extension NodeFitness {
+    package func report(isLeader: Bool) -> FitnessReport {
+        var report = FitnessReport(isLeader: isLeader, drained: self.drained, silent: self.silent.map(\.node))
+        for (faults, suffix) in [(self.active, ""), (self.recent, " (not in the latest probe)")] {
+            for fault in faults {
+                for node in fault.nodes { report.problems[node.node, default: []].append("\(fault)\(suffix)") }
+            }
+        }
+        return report
+    }
+}

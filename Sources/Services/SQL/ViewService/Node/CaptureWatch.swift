@@ -15,10 +15,6 @@ struct CaptureWatch {
     /// The outcome of a probe, after which the next one waits longer.
     private struct Unsettled: Error {}
 
-    init(store: any CatalogStore, connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver) {
-        (self.store, self.connectors) = (store, connectors)
-    }
-
     /// Returns the trouble of a capture's current job, and checks the tables of its readers while it has any.
     func examine(
         _ capture: StoredObject,

@@ -128,7 +128,7 @@ final class ViewDriver {
         _ members: [ClusterMember],
         isChanged: Bool
     ) throws -> Int64? {
-        var reconciler = ViewReconciler(catalog: catalog, jobs: ledger)
+        var reconciler = ViewReconciler(catalog: catalog, jobs: ledger) { $0.script(freshness: $1) }
         let views = catalog.materializedViews
         reconciler.slotCount = self.manager.slotsForViews
         (reconciler.present, reconciler.members) = (members.workers.map(\.id), members.map(\.id))
@@ -259,7 +259,7 @@ final class ViewDriver {
             try self.perform(.change(key, .fail(generation, code: "limit-exceeded", message: message)), catalog, ledger)
         case .change(let key, let change):
             let id = Generation.randomID()
-            try self.store.update { $0.apply(change, to: key, newID: id, at: now) }
+            try self.store.update { $0.apply(change, to: key, newID: id, at: now) { $0.script(freshness: $1) } }
         case .retire(let job): try self.link.perform(.view(job, .retire))
         case .rewrite(let job, let script, let parallelism):
             try self.link.perform(.view(job, .rewrite(script: Array(script.utf8), parallelism: parallelism)))
@@ -287,16 +287,17 @@ final class ViewDriver {
         let parameters = (versions.last?.secrets ?? [:]).merging(catalog.secretParameters(for: program.source)) { $1 }
         let earlier = versions.filter { $0.secrets != parameters || !$0.script.utf8.elementsEqual(program.source) }
         self.releases.start(job.id) { [link, log, connectors] attempt in
+            func release(_ script: [UInt8], _ secrets: [String: String]) throws {
+                try QuerySession.releaseSources(
+                    of: script,
+                    owner: job.generation,
+                    parameters: secrets,
+                    connectors: connectors(secrets)
+                )
+            }
             do {
                 // Only a batch job finishes, and it reserves nothing.
-                if job.state != .finished {
-                    try QuerySession.releaseSources(
-                        of: program.source,
-                        owner: job.generation,
-                        parameters: parameters,
-                        connectors: connectors(parameters)
-                    )
-                }
+                if job.state != .finished { try release(program.source, parameters) }
             } catch {
                 // The first attempts may find that the worker has not exited yet.
                 if attempt % 100 == 5 || attempt == Self.releaseAttemptLimit {
@@ -307,12 +308,7 @@ final class ViewDriver {
             // An earlier address is often gone for good, so it is tried only once.
             for (script, secrets) in earlier {
                 do {
-                    try QuerySession.releaseSources(
-                        of: Array(script.utf8),
-                        owner: job.generation,
-                        parameters: secrets,
-                        connectors: connectors(secrets)
-                    )
+                    try release(Array(script.utf8), secrets)
                 } catch {
                     log(
                         "warning: a slot of \(program.name) may remain at an earlier address: \(error); see weir postgres slots"

@@ -105,7 +105,7 @@ package final class ViewNodeService: NodeService, DataFollower {
         for view in catalog.materializedViews {
             guard let generation = view.current ?? view.pending, let job = generations[generation.id] else { continue }
             let checkpoint = generation.isStreaming ? job.checkpoint.flatMap { try? manifests.read($0, present) } : nil
-            found[job.id] = ViewManifests.warnings(of: view, in: catalog, checkpoint)
+            found[job.id] = view.warnings(in: catalog, checkpoint, now: SystemWallClock().millisecondsSince1970)
         }
         manifests.keepOnly(generations.values)
         return found

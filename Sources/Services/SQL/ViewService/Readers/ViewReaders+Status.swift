@@ -62,7 +62,8 @@ extension ViewReaders {
         let lag = self.follower.manifests.lag(of: object, in: catalog, known.jobs, known.present)
         let others: [HealthWarning?] = [lag, object.oldAddressWarning(in: catalog)]
         let found =
-            ViewManifests.warnings(of: object, in: nil, nil).filter { $0.kind != .failed } + others.compactMap(\.self)
+            object.warnings(in: nil, nil, now: SystemWallClock().millisecondsSince1970).filter { $0.kind != .failed }
+            + others.compactMap(\.self)
         self.follower.state.withLock { state in
             if state.views[view.oid]?.health.start(at: now) == true {
                 state.finishCheck(of: view.oid, found, startedAt: now, at: now)
@@ -162,14 +163,5 @@ extension ViewReaders {
             text(pending.map(JobName.text)), text(sample.health.status.rawValue),
             message(warnings.isEmpty ? nil : warnings.joined(separator: "\n")), number(sample.lateRecords),
         ]
-    }
-}
-
-extension HealthWarning {
-    /// Returns the warning as a client of the view receives it, or nil if it does not concern the view's rows.
-    func notice(about view: StoredObject) -> String? {
-        self.consequence.map {
-            "the \(view.isCapture ? "capture" : "materialized view") '\(view.name)' may be \($0.rawValue): \(self.text)"
-        }
     }
 }

@@ -87,6 +87,7 @@ extension ViewReaders {
             let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
             let catalog = try self.store.update { catalog in
                 catalog.apply(.refresh(current.id, attemptedAt: current.attemptedAt), to: view.key, newID: id, at: now)
+                { $0.script(freshness: $1) }
             }
             guard let changed = catalog[view.key], changed.pending?.id == id else { return current }
             started = (changed, id)

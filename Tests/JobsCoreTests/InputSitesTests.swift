@@ -1,7 +1,6 @@
 import CoreTypes
+import JobsCore
 import Testing
-
-@testable import JobManagement
 
 @Suite struct InputSitesTests {
     @Test func `a site is unavailable only if none of its nodes is present`() {

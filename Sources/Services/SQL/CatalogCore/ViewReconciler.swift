@@ -1,7 +1,5 @@
-package import CatalogCore
 package import CoreTypes
 package import JobsCore
-internal import QueryExecution
 
 /// A pure function that derives, from the stored views and their jobs, the steps that make them agree.
 ///
@@ -43,6 +41,7 @@ package struct ViewReconciler {
 
     /// Returns the program of a job.
     private let programs: (UInt64) -> JobSubmission?
+    private let script: CapturePlanner.Script
     package var verdicts: [String: Verdict] = [:]
 
     /// The trouble of each capture that has any, by its name.
@@ -61,7 +60,8 @@ package struct ViewReconciler {
     static let failureMilliseconds: Int64 = 5_000
     private static let copyCount = 3
 
-    package init(catalog: CatalogState, jobs: JobCatalog) {
+    package init(catalog: CatalogState, jobs: JobCatalog, script: @escaping CapturePlanner.Script) {
+        self.script = script
         (self.catalog, self.jobs) = (catalog, jobs.generationJobs)
         self.programs = { jobs[$0]?.program }
     }
@@ -108,7 +108,8 @@ package struct ViewReconciler {
         }
         for name in self.catalog.captureNames {
             var future = self.catalog
-            guard future.maintainCapture(name, self.troubles[name], newID: "", at: now) else { continue }
+            let planner = CapturePlanner(name, in: future, script: self.script)
+            guard planner.apply(to: &future, trouble: self.troubles[name], newID: "", at: now) else { continue }
             steps.append(.change(.relation(name), .capture(self.troubles[name])))
         }
         return steps + self.refreshes(of: views, jobs, at: now)
@@ -177,29 +178,23 @@ private enum Note {
     static let failedAt = "failed-at"
     static let code = "failure-code"
     static let message = "failure"
-    static let attemptedAt = "refreshed-at"
+    package static let attemptedAt = "refreshed-at"
     static let failedRefresh = "failed-refresh"
 }
 
 extension CatalogState {
-    @discardableResult
-    fileprivate mutating func maintainCapture(
-        _ name: String,
-        _ trouble: CapturePlanner.Trouble?,
-        newID: String,
-        at now: Int64
-    ) -> Bool {
-        CapturePlanner(name, in: self) { $0.script(freshness: $1) }.apply(
-            to: &self,
-            trouble: trouble,
-            newID: newID,
-            at: now
-        )
-    }
 
     /// Applies a change, in which a new generation would have the ID `newID`.
-    package mutating func apply(_ change: ViewReconciler.Change, to key: ObjectKey, newID: String, at now: Int64) {
-        if case .capture(let trouble) = change { self.maintainCapture(key.name, trouble, newID: newID, at: now) }
+    package mutating func apply(
+        _ change: ViewReconciler.Change,
+        to key: ObjectKey,
+        newID: String,
+        at now: Int64,
+        script: @escaping CapturePlanner.Script
+    ) {
+        if case .capture(let trouble) = change {
+            CapturePlanner(key.name, in: self, script: script).apply(to: &self, trouble: trouble, newID: newID, at: now)
+        }
         guard let view = self[key] else { return }
         switch change {
         case .capture: break
@@ -216,7 +211,13 @@ extension CatalogState {
         case .fail(let id, let code, let message):
             guard let pending = view.pending, pending.id == id, pending.failedAt == nil else { return }
             for (reader, generation) in self.readers(ofCapture: key.name) where self.waitsForCapture(generation) {
-                self.apply(.fail(generation.id, code: code, message: message), to: reader.key, newID: newID, at: now)
+                self.apply(
+                    .fail(generation.id, code: code, message: message),
+                    to: reader.key,
+                    newID: newID,
+                    at: now,
+                    script: script
+                )
             }
             guard let current = view.current else {
                 for (name, value) in [(Note.failedAt, "\(now)"), (Note.code, code), (Note.message, message)] {
@@ -236,15 +237,15 @@ extension Generation {
     fileprivate var failedAt: Int64? { self.notes[Note.failedAt].flatMap { Int64($0) } }
 
     /// The error of a view's first generation, which is about to be discarded together with the view.
-    var creationFailure: (code: String, message: String)? {
+    package var creationFailure: (code: String, message: String)? {
         self.notes[Note.message].map { (self.notes[Note.code] ?? "not-ready", $0) }
     }
 
     /// The error of the latest refresh that should have replaced this generation.
-    var refreshFailure: String? { self.notes[Note.failedRefresh] }
+    package var refreshFailure: String? { self.notes[Note.failedRefresh] }
 
     /// The input that the generation had when it became current, with which a rebuilt one is compared.
-    var originalInput: ViewInput {
+    package var originalInput: ViewInput {
         let lines = (self.notes[Note.input] ?? "").split(separator: "\n").map { $0.split(separator: " ", maxSplits: 1) }
         return ViewInput(
             entries: Dictionary(lines.filter { $0.count == 2 }.map { (String($0[1]), Int64($0[0]) ?? 0) }) { $1 }
@@ -252,19 +253,21 @@ extension Generation {
     }
 
     /// The start of this generation, or of the latest attempt to refresh it.
-    var attemptedAt: Int64 { max(self.createdAt, self.notes[Note.attemptedAt].flatMap { Int64($0) } ?? 0) }
+    package var attemptedAt: Int64 { max(self.createdAt, self.notes[Note.attemptedAt].flatMap { Int64($0) } ?? 0) }
 
-    var refreshDueAt: Int64? { self.options.refreshMilliseconds.map { self.attemptedAt + min($0, .max / 2) } }
+    package var refreshDueAt: Int64? { self.options.refreshMilliseconds.map { self.attemptedAt + min($0, .max / 2) } }
 }
 
 extension JobSubmission {
     /// Returns whether the job has the script and the parallelism that a generation now has.
-    func runs(_ generation: Generation) -> Bool {
+    package func runs(_ generation: Generation) -> Bool {
         self.settings.parallelism == generation.options.parallelism && self.source.elementsEqual(generation.script.utf8)
     }
 }
 
 extension StoredObject {
     /// The generations that need a job.
-    var liveGenerations: [Generation] { [self.current, self.pending].compactMap(\.self).filter { $0.failedAt == nil } }
+    package var liveGenerations: [Generation] {
+        [self.current, self.pending].compactMap(\.self).filter { $0.failedAt == nil }
+    }
 }

@@ -1,11 +1,9 @@
-internal import Environment
-internal import JobsCore
 internal import WireFormat
 
 /// The workers that wait for the next checkpoint of the views that their streams read.
 ///
 /// They are woken only by those views, because each would otherwise read the catalogs for every checkpoint of the cluster.
-struct JobWatchers {
+package struct JobWatchers: Sendable {
     /// What a worker knows about a job.
     struct Mark: Sendable {
         let job: UInt64
@@ -25,9 +23,11 @@ struct JobWatchers {
 
     private var watchers: [Watcher] = []
 
-    var isEmpty: Bool { self.watchers.isEmpty }
+    package init() {}
 
-    static func request(_ jobs: some Sequence<GenerationJob>) -> [UInt8] {
+    package var isEmpty: Bool { self.watchers.isEmpty }
+
+    package static func request(_ jobs: some Sequence<GenerationJob>) -> [UInt8] {
         var writer = ByteWriter()
         for job in jobs {
             writer.append(job.id)
@@ -37,7 +37,11 @@ struct JobWatchers {
         return writer.bytes
     }
 
-    mutating func add(_ request: ArraySlice<UInt8>, at now: Duration, respond: @escaping @Sendable ([UInt8]) -> Void) {
+    package mutating func add(
+        _ request: ArraySlice<UInt8>,
+        at now: Duration,
+        respond: @escaping @Sendable ([UInt8]) -> Void
+    ) {
         var (reader, marks) = (ByteReader(request), [Mark]())
         while marks.count < JobCatalog.jobsLimit, let job = reader.read(UInt64.self),
             let number = reader.read(UInt64.self),
@@ -49,7 +53,7 @@ struct JobWatchers {
     }
 
     /// Removes the watchers whose jobs have advanced in this node's replica, and returns their callbacks.
-    mutating func takeDue(in catalog: JobCatalog?, at now: Duration) -> [@Sendable ([UInt8]) -> Void] {
+    package mutating func takeDue(in catalog: JobCatalog?, at now: Duration) -> [@Sendable ([UInt8]) -> Void] {
         let excess = self.watchers.count - Self.watcherLimit
         var due: [@Sendable ([UInt8]) -> Void] = []
         self.watchers.removeAll { watcher in

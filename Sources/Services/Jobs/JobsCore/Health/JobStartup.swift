@@ -1,6 +1,3 @@
-internal import FoundationEssentials
-internal import JobsCore
-
 /// The reason why a job that has been assigned to a node is not processing data yet.
 package struct JobStartup: Codable, Hashable, Sendable {
     package let reason: String
@@ -13,35 +10,20 @@ package struct JobStartup: Codable, Hashable, Sendable {
     /// Longer reasons are truncated so that the reasons of all jobs fit into one message.
     private static let reasonLimit = 240
 
-    init(_ reason: String, isDeployed: Bool = false) {
+    package init(_ reason: String, isDeployed: Bool = false) {
         let scalars = reason.unicodeScalars
         self.reason = scalars.count > Self.reasonLimit ? String(scalars.prefix(Self.reasonLimit - 1)) + "…" : reason
         self.isDeployed = isDeployed
     }
 
     /// Creates the startup status of the given streams, or returns nil if all of them have connected to their sources.
-    init?(streams: [StreamStatus]) {
+    package init?(streams: [StreamStatus]) {
         let starting = streams.filter(\.isStarting)
         guard let first = starting.first(where: { $0.warning != nil }) ?? starting.first else { return nil }
         let reason = "\(first.job): \(first.warning ?? "it has not connected to its source yet")"
         self.init(reason, isDeployed: starting.allSatisfy { $0.warning != nil && $0.state == "created" })
     }
 
-    // MARK: Text
-
-    /// The prefix of the text form.
-    ///
-    /// A progress report lists this text among the stream statuses, where earlier releases ignore it.
-    private static let prefix = "weir-job-startup "
-
-    var text: String { Self.prefix + String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self) }
-
-    init?(parsing text: String) {
-        guard text.hasPrefix(Self.prefix),
-            let startup = try? JSONDecoder().decode(Self.self, from: Data(text.utf8.dropFirst(Self.prefix.utf8.count)))
-        else { return nil }
-        self = startup
-    }
 }
 
 extension StreamStatus {

@@ -1,0 +1,102 @@
+package import JobsCore
+
+/// What a checkpoint shows about the health of its view.
+package protocol ViewCheckpointFacts {
+    var isReady: Bool { get }
+    var changedAt: Int64 { get }
+    var rowError: String? { get }
+    var skippedRow: String? { get }
+    var viewInput: ViewInput { get }
+}
+
+extension StoredObject {
+    /// The time that a scheduled refresh may take beyond its interval, in milliseconds.
+    private static let refreshGrace: Int64 = 15_000
+
+    /// Returns a warning if a scheduled refresh has been running for longer than the interval between refreshes.
+    func overdueRefresh(now: Int64) -> HealthWarning? {
+        guard let current, let pending, pending.definition == current.definition,
+            let interval = current.options.refreshMilliseconds, now - pending.createdAt - Self.refreshGrace > interval
+        else { return nil }
+        let text =
+            "its refresh has not ended after \((now - pending.createdAt) / 1_000) s; weir.views names its pending_job"
+        return HealthWarning(.stale, .warning, text)
+    }
+
+    /// Returns a warning if the rows come from the old address of a table, directly or through another view.
+    package func oldAddressWarning(in catalog: CatalogState?) -> HealthWarning? {
+        guard let moved = catalog?.viewWithOldAddress(from: self) else { return nil }
+        let subject = moved.key == self.key ? "it" : "its input '\(moved.name)'"
+        let text = "\(subject) has the rows from the old address of a table until a refresh has completed"
+        return HealthWarning(.stale, .warning, text)
+    }
+
+    /// The freshness in milliseconds, if a stream maintains the view's current rows.
+    package var freshness: Int64? { self.current.flatMap { $0.isStreaming ? $0.options.freshnessMilliseconds : nil } }
+
+    /// Returns the warnings about a view that its job does not know.
+    package func warnings(
+        in catalog: CatalogState?,
+        _ checkpoint: (any ViewCheckpointFacts)?,
+        now: Int64
+    ) -> [HealthWarning] {
+        guard let generation = self.current ?? self.pending else { return [] }
+        var warnings: [HealthWarning] = []
+        if let secret = catalog?.missingSecrets(of: generation).first {
+            warnings.append(HealthWarning(.starting, .problem, "the secret '\(secret)' does not exist"))
+        }
+        if let failure = generation.creationFailure?.message ?? generation.refreshFailure ?? generation.exclusion
+            ?? checkpoint?.rowError
+        {
+            warnings.append(HealthWarning(.failed, .problem, failure))
+        }
+        if let row = checkpoint?.skippedRow {
+            warnings.append(HealthWarning(.rejectedRecords, .warning, "a row is skipped: \(row)"))
+        }
+        if let cause = generation.snapshotCause {
+            let seconds = max(generation.nextSnapshotAt - now, 0) / 1_000 + 1
+            let attempt = self.failure.map { "; the last attempt failed: \($0.message)" } ?? ""
+            let action =
+                self.pending == nil
+                ? "will take a new snapshot of the database in \(seconds) s"
+                : "is taking a new snapshot of the database"
+            warnings.append(
+                HealthWarning(
+                    .restarting,
+                    .problem,
+                    "Weir \(action), because the capture cannot continue: \(cause)\(attempt)"
+                )
+            )
+        }
+        if let capture = catalog?.capture(of: generation)?.current, capture.isRepair, let checkpoint,
+            checkpoint.changedAt < capture.createdAt
+        {
+            warnings.append(HealthWarning(.stale, .warning, "it is applying a new snapshot of the database"))
+        }
+        if generation.isOutdated, self.replacement == nil {
+            let cause = self.failure.map { ": \($0.message)" } ?? ""
+            let text =
+                "it still follows the earlier definitions of its inputs, because its rebuild has not completed\(cause)"
+            warnings.append(
+                HealthWarning(.changedDefinitions, .problem, text + "; ALTER MATERIALIZED VIEW … REBUILD repeats it")
+            )
+        }
+        if let moved = self.oldAddressWarning(in: catalog) { warnings.append(moved) }
+        if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }
+        if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
+            let loss = checkpoint.viewInput.loss(since: generation.originalInput)
+        {
+            warnings.append(HealthWarning(.input, .problem, "the view was rebuilt from incomplete input: \(loss)"))
+        }
+        return warnings
+    }
+}
+
+extension HealthWarning {
+    /// Returns the warning as a client of the view receives it, or nil if it does not concern the view's rows.
+    package func notice(about view: StoredObject) -> String? {
+        self.consequence.map {
+            "the \(view.isCapture ? "capture" : "materialized view") '\(view.name)' may be \($0.rawValue): \(self.text)"
+        }
+    }
+}
