@@ -39,6 +39,14 @@ import Testing
         #expect(scheduler.waiting[2]?.contains("it needs 2 slots, and 2 of the cluster's 2 are in use") == true)
     }
 
+    @Test func `the retained jobs are sent again only after a change`() {
+        var scheduler = Self.scheduler(Self.submission)
+
+        let sent = [[Self.node], [Self.node], [ReplicaID(node: 2)]].map { scheduler.newRetention(on: $0)?.newest }
+
+        #expect(sent == [1, nil, 1])
+    }
+
     @Test func `a single batch job does not wait for memory`() {
         var scheduler = Self.scheduler(Self.submission)
         scheduler.note(.batchJobs, of: 1)

@@ -193,6 +193,27 @@ import Testing
         #expect(Self.commands(effects).isEmpty == isNew)
     }
 
+    @Test(arguments: [true, false])
+    func `a refusal to resume ends the job without a restart`(exitsFirst: Bool) throws {
+        var supervisor = try Self.running()
+        let notice = try #require(ProgramNotice(parsing: ProgramNotice.refusal("no sink").text))
+        _ = supervisor.step(.noticed(notice, incarnation: 1))
+
+        if exitsFirst {
+            Self.check(
+                &supervisor,
+                .workerEnded(incarnation: 1, how: "ended", isNodeLost: false),
+                gives: [.giveUp("no sink")]
+            )
+        } else {
+            Self.check(
+                &supervisor,
+                .programEnded(incarnation: 1, .failed, detail: "{}"),
+                gives: [.end(.failed, detail: "{}")]
+            )
+        }
+    }
+
     @Test func `each restart records its reason and the error of the program`() throws {
         var supervisor = try Self.running()
 

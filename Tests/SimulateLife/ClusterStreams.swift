@@ -77,7 +77,8 @@ final class ClusterStreams: Pipeline {
             else { self.world.violate("a failed job names its cause", job.json) }
             self.world.note("\(job.id) has failed: \(failure)")
             let failureCount = job.restarts?.reasons.filter(\.isFailure).reduce(0) { $0 + $1.count } ?? 0
-            if failureCount > 0, job.restarts?.count ?? 0 < 7 {
+            let isRefusal = program.sinkName != "o"
+            if !isRefusal, failureCount > 0, job.restarts?.count ?? 0 < 7 {
                 self.world.violate("a job uses its restarts before it fails", job.json)
             }
             program.follow(failure)

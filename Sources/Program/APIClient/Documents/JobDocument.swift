@@ -1,6 +1,6 @@
 import CoreTypes
 package import JobExecution
-package import JobManagement
+internal import JobManagement
 package import JobsCore
 import Platform
 

@@ -125,6 +125,7 @@ extension JobFailure {
             }
         self.init(cause, message: error.message, fault: error.fault)
         self.isOutage = error.isOutage
+        self.isRefusal = error.cause is ResumeRefusal
     }
 }
 

@@ -55,6 +55,10 @@ package struct JobSummary: Sendable {
 
     /// Whether the job failed because an external system is unavailable.
     package var isOutage = false
+    package var hasRestartedSubtasks = false
+
+    /// Whether the cause is a ``ResumeRefusal``.
+    package var isRefusal = false
     package var fault: JobFault?
 
     /// The stream-specific metrics, or nil for a batch job.

@@ -1,4 +1,4 @@
-package import CatalogCore
+internal import CatalogCore
 internal import Columns
 internal import CoreTypes
 internal import Environment

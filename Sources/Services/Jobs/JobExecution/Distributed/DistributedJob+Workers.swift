@@ -15,17 +15,18 @@ extension DistributedJob {
         let listener = WorkerListener(
             token: token,
             description: description,
-            security: self.settings.security,
+            security: self.settings.cluster?.security,
             events: WorkerListener.Events(
                 receive: { self.receive($0, from: $1) },
                 lose: { worker, reason in self.drop(worker, because: "lost its connection: \(reason)") },
                 note: self.ends.note
             )
         )
-        let port = try listener.listen(on: self.settings.host)
+        let host = self.settings.cluster?.host ?? "127.0.0.1"
+        let port = try listener.listen(on: host)
         self.state.withLock { state in
             state.listener = listener
-            state.manager = ManagerAddress(host: self.settings.host, port: port, token: token)
+            state.manager = ManagerAddress(host: host, port: port, token: token)
         }
     }
 
@@ -103,7 +104,8 @@ extension DistributedJob {
         }
         do {
             guard try sink.take(piece), self.state.withLock({ $0.unseen.insert(sink.summary).inserted }) else { return }
-            self.ends.note("not all nodes can access '\(sink.summary)': it is stored on \(self.settings.place)")
+            let place = self.settings.cluster?.place ?? "this machine"
+            self.ends.note("not all nodes can access '\(sink.summary)': it is stored on \(place)")
         } catch {
             self.drop(worker, because: "sent output that cannot be stored: \(error)", cause: .permanent)
         }

@@ -5,7 +5,6 @@ internal import Environment
 package import JobsCore
 internal import Locks
 internal import Platform
-package import SecureChannels
 package import Telemetry
 package import WorkerService
 
@@ -21,14 +20,8 @@ package final class DistributedJob: Sendable {
         /// The number of workers, which must be at least 1.
         package var workerCount = 1
 
-        /// The address at which workers reach this process.
-        package var host = "127.0.0.1"
-
-        /// A human-readable description of where this process runs.
-        package var place = "this machine"
-
-        /// The TLS configuration of this node, or nil if its cluster does not use TLS.
-        package var security: NodeTLS?
+        /// The cluster of the workers, or nil if they run on this machine.
+        var cluster: ClusterRunOptions?
 
         /// The local directory in which workers store shuffle output, or nil if each worker has its own.
         package var outputDirectory: String?
@@ -36,9 +29,6 @@ package final class DistributedJob: Sendable {
         /// Returns whether stored shuffle output must be kept after this run ends, because another run will resume the
         /// job.
         package var keepsOutput: @Sendable () -> Bool = { false }
-
-        /// The locations of the input files, or nil if all workers see the same ones.
-        package var files: (any InputLocator)?
 
         /// Returns whether this run may commit, which is false if another run has superseded it.
         ///
@@ -191,7 +181,8 @@ package final class DistributedJob: Sendable {
             }
         }
         self.endWorkers()
-        let summary = self.summary()
+        var summary = self.summary()
+        summary.hasRestartedSubtasks = self.state.withLock { $0.coordinator.progress.restartCount > 0 }
         self.state.withLock { $0.spans.end(summary) }
         return summary
     }
@@ -200,7 +191,8 @@ package final class DistributedJob: Sendable {
     private func placeWorkers(reading splits: [Split]) -> JobEnds.Places? {
         let (stages, count) = (self.ends.work.stages, self.settings.workerCount)
         let readerCount = self.ends.work.graph == nil ? stages[0].parallelism : count
-        guard let placement = self.settings.files?.place(splits, workerCount: count, readerCount: readerCount) else {
+        guard let placement = self.settings.cluster?.files?.place(splits, workerCount: count, readerCount: readerCount)
+        else {
             return nil
         }
         self.placedLauncher.withLock { $0 = $0.following(placement) }

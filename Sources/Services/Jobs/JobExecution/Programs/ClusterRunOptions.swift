@@ -79,9 +79,8 @@ extension DistributedJob.Settings {
             return
         }
         let tickets = sinks.compactMap(\.ticket)
-        (self.host, self.place, self.security) = (cluster.host, cluster.place, cluster.security)
+        self.cluster = cluster
         self.keepsOutput = cluster.keepsOutput
-        self.files = cluster.files
         self.mayCommit = {
             stride(from: 0, to: max(tickets.count, 1), by: Self.ticketsPerCommand).allSatisfy { start in
                 cluster.mayCommit(Array(tickets[start...].prefix(Self.ticketsPerCommand)))

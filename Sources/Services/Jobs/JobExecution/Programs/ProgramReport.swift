@@ -86,8 +86,12 @@ package final class ProgramReport: RunObserver {
 
     package func foundOutage(_ cause: String) { self.state.withLock { $0.outage = cause } }
 
-    /// The outage that has made the program fail, or the one that delays the planning of a job.
+    /// The refusal or outage that has made the program fail, or the outage that delays the planning of a job.
     package var notice: ProgramNotice? {
+        // In a mixed cluster, a node of another release may accept the checkpoint.
+        if CheckpointFormats.hasSections, let refused = self.state.withLock({ $0.jobs.first(where: \.isRefusal) }) {
+            return .refusal(refused.failure)
+        }
         let (outage, isPlanning) = self.state.withLock { ($0.outage, $0.running.isEmpty) }
         if let outage { return .outage(outage) }
         return isPlanning ? RetryBoard.process.problem.map { .waiting($0) } : nil
@@ -104,6 +108,12 @@ package final class ProgramReport: RunObserver {
     /// A description of the running actor types, or nil if there are none.
     package var actorActivity: String? {
         self.state.withLock { $0.actors.isEmpty ? nil : "runs actors: \($0.actors.joined(separator: ", "))" }
+    }
+
+    /// Whether a batch job may lack a route to an external system, for which a query restarts its subtasks.
+    package var doubtsRoutes: Bool {
+        self.state.withLock { $0.outage != nil || $0.jobs.contains { $0.state == .failed && $0.hasRestartedSubtasks } }
+            || self.batches.contains { $0.retryProblem != nil || $0.restartCount > 0 }
     }
 
     /// The running batch jobs.

@@ -240,6 +240,7 @@ package final class StreamJob: Sendable {
             stream: metrics
         )
         summary.isOutage = failure?.isOutage == true
+        summary.isRefusal = failure?.isRefusal == true
         summary.fault = failure?.fault
         return summary
     }

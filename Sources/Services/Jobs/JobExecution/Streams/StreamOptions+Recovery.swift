@@ -21,10 +21,12 @@ extension StreamOptions {
         )
         guard case .refuse(let refusal) = recovery else { return recovery }
         let domain: ConnectorError.Domain = if case .markerMissing = refusal { .external } else { .user }
+        let isPermanent = if case .marked = sink { false } else { true }
         throw ConnectorError(
             domain,
             retry: .never,
-            refusal.message(checkpoint: number, isOnCluster: self.locator != nil)
+            refusal.message(checkpoint: number, isOnCluster: self.locator != nil),
+            cause: isPermanent ? ResumeRefusal() : nil
         )
     }
 }

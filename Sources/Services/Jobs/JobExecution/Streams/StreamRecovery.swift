@@ -97,7 +97,11 @@ struct StreamRecovery {
             do {
                 let manifest = try store.manifest(number)
                 if let mismatch = Self.mismatch(manifest, job) ?? Self.channelMismatch(manifest, job) {
-                    self.problem = mismatch
+                    // Another node may have an intact copy of a newer checkpoint.
+                    let cause = damages.isEmpty ? ResumeRefusal() : nil
+                    self.problem = ConnectorError(.user, retry: .never, mismatch.message, cause: cause).with(
+                        mismatch.fault
+                    )
                     return
                 }
                 var lost = Self.lostOperators(manifest, job)

@@ -293,6 +293,14 @@ package struct JobsLink: Sendable {
 }
 
 extension JobCatalog.Job {
+    package func health(_ report: JobProgressReport?, now: Int64) -> JobHealth {
+        self.health(report, failure: self.failure, now: now)
+    }
+
+    package func health(reported: JobHealth?, now: Int64) -> JobHealth {
+        self.health(reported: reported, failure: self.failure, now: now)
+    }
+
     /// The error with which the job has failed.
     package var failure: String? {
         self.state == .failed || self.isRetrying

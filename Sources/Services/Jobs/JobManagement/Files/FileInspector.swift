@@ -154,8 +154,10 @@ struct SpreadInspection: SpreadScanner {
         isCancelled: @escaping @Sendable () -> Bool
     ) throws(ConnectorError) -> TableEvidence? {
         var hasOldNode = false
+        var survey = self.files.listings
+        survey.isAwaited = { [isAwaited = survey.isAwaited] in isAwaited($0) && !isCancelled() }
         for node in nodes {
-            switch self.files.listings.inspect(order, on: node, isCancelled: isCancelled) {
+            switch survey.ask(.inspect(order), of: [node])[node] {
             case .bytes(let bytes): if let evidence = TableEvidence(bytes: bytes) { return evidence }
             case .unseen(let reason): throw .reported(reason, by: node)
             case .problem: hasOldNode = true

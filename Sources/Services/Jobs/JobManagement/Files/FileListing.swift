@@ -25,33 +25,25 @@ struct ListCommand: Hashable, Sendable {
 }
 
 extension FileListing {
-    private enum FramingTag {
-        static let lines: UInt8 = 0
-        static let stream: UInt8 = 1
-        static let whole: UInt8 = 2
-    }
+    private enum FramingTag: UInt8 { case lines, stream, whole }
 
     func write(to writer: inout MessageWriter) {
         self.input.write(to: &writer)
         switch self.framing {
-        case .lines(let limit):
-            writer.write(FramingTag.lines)
-            writer.write(Int64(limit))
-        case .stream: writer.write(FramingTag.stream)
-        case .whole(let limit):
-            writer.write(FramingTag.whole)
-            writer.write(Int64(limit))
+        case .lines(let limit): writer.write(tag: FramingTag.lines, Int64(limit))
+        case .stream: writer.write(tag: FramingTag.stream)
+        case .whole(let limit): writer.write(tag: FramingTag.whole, Int64(limit))
         }
         writer.write(self.targetBytes)
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
         self.input = try FilePatterns(from: &reader)
-        switch try reader.read(UInt8.self) {
-        case FramingTag.lines: self.framing = .lines(lengthLimit: try reader.readCount())
-        case FramingTag.stream: self.framing = .stream
-        case FramingTag.whole: self.framing = .whole(lengthLimit: try reader.readCount())
-        default: throw .invalid("the file framing", offset: reader.position - 1)
+        switch FramingTag(rawValue: try reader.read()) {
+        case .lines: self.framing = .lines(lengthLimit: try reader.readCount())
+        case .stream: self.framing = .stream
+        case .whole: self.framing = .whole(lengthLimit: try reader.readCount())
+        case nil: throw .invalid("the file framing", offset: reader.position - 1)
         }
         self.targetBytes = Int64(try reader.readCount())
         guard self.targetBytes > 0 else { throw .invalid("the split size", offset: reader.position - 8) }

@@ -12,30 +12,22 @@ enum InputVisibility: Hashable, Sendable, MessageField {
     /// Omitting them would give a wrong result.
     case unreadable(String)
 
-    private enum Tag {
-        static let seen: UInt8 = 0
-        static let unseen: UInt8 = 1
-        static let unreadable: UInt8 = 2
-    }
+    private enum Tag: UInt8 { case seen, unseen, unreadable }
 
     func write(to writer: inout MessageWriter) {
         switch self {
-        case .seen: writer.write(Tag.seen)
-        case .unseen(let reason):
-            writer.write(Tag.unseen)
-            writer.write(reason)
-        case .unreadable(let reason):
-            writer.write(Tag.unreadable)
-            writer.write(reason)
+        case .seen: writer.write(tag: Tag.seen)
+        case .unseen(let reason): writer.write(tag: Tag.unseen, reason)
+        case .unreadable(let reason): writer.write(tag: Tag.unreadable, reason)
         }
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
-        switch try reader.read(UInt8.self) {
-        case Tag.seen: self = .seen
-        case Tag.unseen: self = .unseen(try reader.readText())
-        case Tag.unreadable: self = .unreadable(try reader.readText())
-        default: throw .invalid("the visibility of an input", offset: reader.position - 1)
+        switch Tag(rawValue: try reader.read()) {
+        case .seen: self = .seen
+        case .unseen: self = .unseen(try reader.readText())
+        case .unreadable: self = .unreadable(try reader.readText())
+        case nil: throw .invalid("the visibility of an input", offset: reader.position - 1)
         }
     }
 }

@@ -9,7 +9,7 @@ struct FileSurvey: Sendable {
     private let link: JobsLink
 
     /// Returns whether a node's reply is still needed.
-    let isAwaited: @Sendable (ReplicaID) -> Bool
+    var isAwaited: @Sendable (ReplicaID) -> Bool
     private let clock = SystemMonotonicClock()
 
     /// The timeout for requests that a node can serve without listing many files.
@@ -122,18 +122,6 @@ struct FileSurvey: Sendable {
             if !self.isAwaited(node) { return nil }
         }
         return nil
-    }
-
-    /// Asks a node to scan splits for type inference.
-    ///
-    /// Returns the reply, or nil if the node does not respond.
-    func inspect(
-        _ order: InspectionCommand,
-        on node: ReplicaID,
-        isCancelled: @escaping @Sendable () -> Bool
-    ) -> NodeReply? {
-        let survey = FileSurvey(self.link) { self.isAwaited($0) && !isCancelled() }
-        return survey.ask(.inspect(order), of: [node])[node]
     }
 
     /// Returns the nodes that share a directory with this one, by checking whether they see a uniquely named marker in

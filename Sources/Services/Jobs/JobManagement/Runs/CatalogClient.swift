@@ -75,7 +75,7 @@ package struct CatalogClient {
                 )
             self.note(.move, because: reason, on: manager, epoch)
         }
-        if job.runCount == 0 { workers.monitor.checkDisks() }
+        if job.runCount == 0 { workers.monitor.check() }
         return self.inheritBatchLedger(known, epoch: epoch, whileWanted: isWanted) ? epoch : nil
     }
 

@@ -40,7 +40,7 @@ final class MixedProgramRun: ManagedRun {
 
     var workerCount: Int? { self.streams.workerCount }
 
-    var doubtedAddresses: [String]? { self.streams.doubtedAddresses }
+    var doubtedAddresses: [String]? { self.streams.doubtedAddresses ?? self.topLevel.doubtedAddresses }
 
     var progress: JobProgressReport? {
         guard let streams = self.streams.progress else { return nil }

@@ -36,13 +36,12 @@ protocol ManagedRun: Sendable {
     /// The run's progress, or nil if there is nothing to add to the job's catalog entry.
     var progress: JobProgressReport? { get }
 
-    /// The addresses of the external systems of streams that are in trouble, or nil if none is.
+    /// The addresses of the external systems of jobs that are in trouble, or nil if none is.
     var doubtedAddresses: [String]? { get }
 }
 
 extension ManagedRun {
     var sites: [[ReplicaID]] { [] }
-    var doubtedAddresses: [String]? { nil }
 }
 
 /// One run of a submitted program.
@@ -58,6 +57,7 @@ final class ProgramRun: ManagedRun {
         var report: ProgramReport?
         var end: End?
         var isOver = false
+        var hadOutage = false
         var epoch: UInt64?
         var workerCount: Int?
 
@@ -107,6 +107,15 @@ final class ProgramRun: ManagedRun {
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
 
     var workerCount: Int? { self.state.withLock { $0.workerCount } }
+
+    var doubtedAddresses: [String]? {
+        guard self.state.withLock({ $0.report })?.doubtsRoutes == true else { return nil }
+        self.state.withLock { $0.hadOutage = true }
+        return self.addresses()
+    }
+
+    /// Returns the external systems of all of this node's jobs, which matter only once this job has had an outage.
+    private func addresses() -> [String] { self.state.withLock { $0.hadOutage } ? ExternalAddresses.all : [] }
 
     func cancel() { self.finish(.asked) }
 
@@ -244,7 +253,7 @@ final class ProgramRun: ManagedRun {
         } catch {
             return end(.failed, "\(error)")
         }
-        var (budget, fullDisks) = (RestartBudget.takeover, Set(self.workers.monitor.fitness.fullDisks))
+        var (budget, faults) = (RestartBudget.takeover, Set(self.workers.monitor.fitness.escapable(addresses: [])))
         while true {
             // Reread the outputs from the log, because an earlier run may have recorded more of them up to the moment
             // this run started.
@@ -254,8 +263,10 @@ final class ProgramRun: ManagedRun {
             guard self.isCurrent() else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
             let mayBeLocked = self.job.runCount > 0 && self.clock.now - startedAt < Self.quickFailure
-            // The next attempt avoids a disk that has filled up during this one.
-            let moves = state == .failed && self.workers.monitor.checkDisks().contains { fullDisks.insert($0).inserted }
+            if report.doubtsRoutes { self.state.withLock { $0.hadOutage = true } }
+            // The next attempt avoids a node that has filled its disk or lost a route during this one.
+            let found = state == .failed ? self.workers.monitor.check(addresses: self.addresses()) : []
+            let moves = found.count { faults.insert($0).inserted } > 0
             guard state == .failed, moves || mayBeLocked, let pause = budget.pause(after: moves ? .move : .failure),
                 self.pause(pause)
             else {
@@ -318,8 +329,7 @@ final class ProgramRun: ManagedRun {
 
     private func makeAttempt(_ epoch: UInt64) throws(PeerRefusal) -> ProgramAttempt {
         let survey = FileSurvey(JobsLink(self.catalog.node)) { [workers] node in
-            self.isWanted()
-                && (node == workers.id || workers.nodes.contains { $0.id == node })
+            self.isWanted() && (node == workers.id || workers.nodes.contains { $0.id == node })
         }
         var needs = NodeNeeds(labels: self.job.program.labels)
         let files = self.runner.files(of: self.job.program, isWanted: self.isWanted)
@@ -339,7 +349,7 @@ final class ProgramRun: ManagedRun {
         needs.seeing = nil
         self.state.withLock { $0.workerCount = workerCount }
         var cluster = ClusterRunOptions(
-            launcher: JobWorkers(of: self.job.id, on: needs, before: self.before, self.workers),
+            launcher: JobWorkers(of: self.job.id, on: needs, before: self.before, self.workers, self.addresses),
             host: self.workers.host,
             machineCount: min(nodes.machineCount, workerCount),
             security: try self.workers.security,

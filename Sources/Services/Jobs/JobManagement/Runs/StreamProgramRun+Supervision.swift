@@ -8,8 +8,9 @@ extension StreamProgramRun {
     /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
     private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
 
-    static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
-        var configuration = StreamSupervisor.Configuration(policy)
+    static func supervision(of program: JobSubmission) -> StreamSupervisor.Configuration {
+        var configuration = StreamSupervisor.Configuration(program.restart)
+        configuration.endsAtRefusal = !program.isView
         if let seconds = ProcessEnvironment.value(self.stayVariable).flatMap({ Int32($0) }), seconds > 0 {
             configuration.stayInterval = 1_000 * Int64(seconds)
         }

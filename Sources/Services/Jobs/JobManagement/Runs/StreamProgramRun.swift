@@ -182,7 +182,7 @@ final class StreamProgramRun: ManagedRun {
                 job: self.id,
                 checkpoints: job.checkpoints,
                 isNew: self.job.runCount == 0,
-                configuration: Self.supervision(self.program.restart)
+                configuration: Self.supervision(of: self.program)
             ),
             locality: StreamLocality(files, of: job, self.workers),
             spans: StreamRunSpans(self.workers.traces.recorder.begin(run: job, epoch: epoch))

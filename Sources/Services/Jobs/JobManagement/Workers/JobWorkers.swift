@@ -24,6 +24,9 @@ final class JobWorkers: WorkerLauncher {
     private let needs: NodeNeeds
     private let workers: ClusterWorkers
 
+    /// Returns the external systems that the nodes of the workers must reach.
+    private let addresses: @Sendable () -> [String]
+
     /// The preferred node of each worker.
     private let before: [ReplicaID]
     private let placement: InputPlacement?
@@ -34,8 +37,10 @@ final class JobWorkers: WorkerLauncher {
         on needs: NodeNeeds,
         before: [ReplicaID],
         placement: InputPlacement? = nil,
-        _ workers: ClusterWorkers
+        _ workers: ClusterWorkers,
+        _ addresses: @escaping @Sendable () -> [String]
     ) {
+        self.addresses = addresses
         self.job = job
         self.needs = needs
         self.before = before
@@ -44,7 +49,14 @@ final class JobWorkers: WorkerLauncher {
     }
 
     func following(_ placement: InputPlacement) -> any WorkerLauncher {
-        JobWorkers(of: self.job, on: self.needs, before: placement.nodes, placement: placement, self.workers)
+        JobWorkers(
+            of: self.job,
+            on: self.needs,
+            before: placement.nodes,
+            placement: placement,
+            self.workers,
+            self.addresses
+        )
     }
 
     func launch(
@@ -63,7 +75,8 @@ final class JobWorkers: WorkerLauncher {
     }
 
     private var avoided: [ReplicaID: NodeFault] {
-        self.workers.monitor.fitness.avoided(among: self.workers.nodes.meeting(self.needs).map(\.id))
+        let nodes = self.workers.nodes.meeting(self.needs).map(\.id)
+        return self.workers.monitor.fitness.avoided(among: nodes, addresses: self.addresses())
     }
 
     /// Queries the nodes again if a worker is still unplaced.

@@ -116,16 +116,21 @@ final class NodeMonitor: Sendable {
         }
     }
 
-    /// Tests the disks now, and returns the nodes that cannot write although others can.
-    @discardableResult func checkDisks() -> [ReplicaID] {
+    /// Tests the disks and the routes to `addresses` now, and returns the faults that a batch job can escape.
+    @discardableResult
+    func check(addresses: [String] = []) -> [NodeFault] {
         let (nodes, done) = (self.state.withLock { $0.nodes }, Countdown(1))
         guard nodes.count > 1 else { return [] }
-        self.ask(ProbeRequest(), of: nodes, milliseconds: 2 * Self.writeMilliseconds) { probes in
-            self.state.withLock { $0.fitness.noteDisks(probes, at: self.now) }
+        let timeout = addresses.isEmpty ? 2 * Self.writeMilliseconds : self.timeouts.reply
+        self.ask(ProbeRequest(addresses: addresses), of: nodes, milliseconds: timeout) { probes in
+            self.state.withLock { state in
+                state.fitness.noteDisks(probes, at: self.now)
+                state.fitness.noteRoutes(probes, at: self.now)
+            }
             done.countDown()
         }
-        done.wait(milliseconds: 3 * Self.writeMilliseconds)
-        return self.fitness.fullDisks
+        done.wait(milliseconds: timeout + Self.writeMilliseconds)
+        return self.fitness.escapable(addresses: addresses)
     }
 
     private func ask(

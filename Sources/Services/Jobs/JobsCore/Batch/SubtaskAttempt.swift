@@ -69,6 +69,9 @@ package struct JobFailure: Error, Hashable, Sendable {
 
     /// Whether an external system is unavailable.
     package var isOutage = false
+
+    /// Whether the cause is a ``ResumeRefusal``.
+    package var isRefusal = false
     package var fault: JobFault
 
     package init(_ cause: Cause, message: String, places: [WorkPlace] = [], fault: JobFault = .other) {

@@ -82,22 +82,6 @@ package struct JobHealth: Hashable, Sendable, Codable {
     package func has(_ kinds: HealthWarning.Kind...) -> Bool { self.warnings.contains { kinds.contains($0.kind) } }
 }
 
-extension JobRestarts {
-    /// Describes the last failure, for as long as it is recent or the job has made no progress since.
-    package func warning(hasProgressed: Bool, now: Int64) -> HealthWarning? {
-        var failures = self.trouble(at: now)
-        if failures.isEmpty, !hasProgressed { failures = self.reasons.suffix(1).filter { $0.cause == .failure } }
-        guard let last = failures.last else { return nil }
-        let count = failures.reduce(0) { $0 + Int($1.count) }
-        let text = "the job has recently failed and restarted \(count == 1 ? "once" : "\(count) times"): "
-        return HealthWarning(
-            hasProgressed ? .restarted : .restarting,
-            .problem,
-            text + last.reason.prefix { !$0.isNewline }
-        )
-    }
-}
-
 extension StreamDiagnosis.Verdict {
     /// The entry in the job's health, or nil if the verdict only describes normal operation.
     fileprivate var warning: HealthWarning? {

@@ -112,15 +112,13 @@ package struct NodeFitness: Sendable {
         from start: Int64,
         to now: Int64
     ) {
-        var found = Set(Self.diskFaults(in: probes))
+        var found = Set(Self.diskFaults(in: probes) + Self.routeFaults(in: probes))
         let silent = nodes.filter { probes[$0] == nil }
         // A manager that hears from none of several nodes is probably overloaded itself.
         if !silent.contains(self.manager), silent.count == 1 || probes.keys.contains(where: { $0 != self.manager }) {
             found.formUnion(silent.map { .silent($0, manager: self.manager) })
         }
-        let reached = Set(probes.values.flatMap { $0.routes.filter(\.value).keys })
         for (node, probe) in probes {
-            for address in reached where probe.routes[address] == false { found.insert(.route(node, address: address)) }
             for peer in probes.keys where peer != node && probe.silentPeers.contains(peer.node) {
                 found.insert(.link(min(node, peer), max(node, peer)))
             }
@@ -142,6 +140,32 @@ package struct NodeFitness: Sendable {
     package mutating func noteDisks(_ probes: [ReplicaID: NodeProbe], at now: Int64) {
         self.now = now
         for fault in Self.diskFaults(in: probes) { self.confirm(fault) }
+    }
+
+    /// Applies the tests of the routes after an attempt has failed with an outage, which is their confirmation.
+    package mutating func noteRoutes(_ probes: [ReplicaID: NodeProbe], at now: Int64) {
+        self.now = now
+        for fault in Self.routeFaults(in: probes) { self.confirm(fault) }
+    }
+
+    /// The confirmed faults that another attempt of a batch job with the given external systems would escape.
+    ///
+    /// The manager's own route is not among them, because it lists the input and commits the output.
+    package func escapable(addresses: [String]) -> [NodeFault] {
+        self.active.filter { fault in
+            switch fault {
+            case .disk: true
+            case .route(let node, let address): node != self.manager && addresses.contains(address)
+            case .silent, .link, .drained: false
+            }
+        }
+    }
+
+    private static func routeFaults(in probes: [ReplicaID: NodeProbe]) -> [NodeFault] {
+        let reached = Set(probes.values.flatMap { $0.routes.filter(\.value).keys })
+        return probes.flatMap { node, probe in
+            reached.filter { probe.routes[$0] == false }.map { NodeFault.route(node, address: $0) }
+        }
     }
 
     private static func diskFaults(in probes: [ReplicaID: NodeProbe]) -> [NodeFault] {

@@ -7,6 +7,9 @@ extension StreamSupervisor {
 
         package var restarts = RestartBudget.stream
 
+        /// Whether a ``ResumeRefusal`` ends the job, which is not so for a view, whose script may be about to change.
+        package var endsAtRefusal = true
+
         /// The minimum time in milliseconds between restarts on one node, because a failure's cause may persist.
         package var returnInterval: Int64 = 600_000
 

@@ -108,6 +108,9 @@ package struct StreamSupervisor: Sendable {
     /// Whether the current worker has reported that an external system is unavailable.
     private var hasOutage = false
 
+    /// The reason why the program cannot resume, which no restart would change.
+    private var refusal: String?
+
     /// The sums of each stream's read positions, which the workers of earlier releases do not report.
     private var positions: [String: (committed: Int64?, published: Int64)] = [:]
     package private(set) var lastNode: ReplicaID?
@@ -189,7 +192,7 @@ package struct StreamSupervisor: Sendable {
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
             let hasReturned = self.returnedAt.map { self.now - $0 < self.configuration.returnInterval } ?? false
             // The exit of a worker may be reported before the failure of its program.
-            if self.hasOutage, !self.isFirstStart, self.stoppingSince == nil {
+            if self.hasOutage, self.refusal == nil, !self.isFirstStart, self.stoppingSince == nil {
                 return self.ended(incarnation, .failed, "")
             }
             self.isLastNodeFit = !isNodeLost && self.budget.failureCount == 0 && !hasReturned
@@ -200,19 +203,22 @@ package struct StreamSupervisor: Sendable {
             self.avoided = avoided
             return self.leaveAvoidedNodes(members) + self.follow(self.replicator.avoid(faults))
         case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
-        case .noticed(let notice, let incarnation):
-            if incarnation == self.incarnation { self.apply(notice) }
-            return []
+        case .noticed(let notice, let incarnation): return incarnation == self.incarnation ? self.apply(notice) : []
         case .stopRequested: return self.requestStop()
         }
     }
 
-    private mutating func apply(_ notice: ProgramNotice) {
+    private mutating func apply(_ notice: ProgramNotice) -> [Effect] {
         switch notice {
         case .outage: self.hasOutage = !RestoredFault.outageCountsAsFailure.isActive
+        case .refusal(let reason):
+            guard self.configuration.endsAtRefusal, self.refusal == nil else { break }
+            self.refusal = reason
+            return [.note("will not be restarted: \(reason)")]
         case .position(let sum, let stream): self.positions[stream, default: (nil, sum)].published = sum
         case .waiting, .addresses: break
         }
+        return []
     }
 
     private var isFirstStart: Bool {
@@ -222,7 +228,7 @@ package struct StreamSupervisor: Sendable {
     /// Handles the end of the program, which may be reported after the exit of its worker.
     private mutating func ended(_ incarnation: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
         guard incarnation == self.incarnation else { return [] }
-        if state == .failed, !self.isFirstStart, self.stoppingSince == nil {
+        if state == .failed, self.refusal == nil, !self.isFirstStart, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
             if self.hasOutage, let pause = self.budget.pause(after: .outage) {
                 self.replicator.abandon()
@@ -421,18 +427,17 @@ package struct StreamSupervisor: Sendable {
             self.phase = .ended
             return [.end(.cancelled, detail: "")]
         }
+        if let refusal {
+            self.phase = .ended
+            return [.giveUp(refusal)]
+        }
         let restart = Effect.restart(
             Restart(reason: reason, detail: detail, node: self.lastNode, isFailure: isFailure)
         )
         guard let pause = self.budget.pause(after: isFailure ? .failure : .move) else {
-            let count = self.budget.failureCount
             self.phase = .ended
             if let detail = self.failureDetail { return [.end(.failed, detail: detail)] }
-            let cause =
-                count == 1
-                ? "--restarts 0 allows no restart" : "it was started \(count) times without completing a new checkpoint"
-            let text = "\(cause); the last attempt ended because \(reason)"
-            return [.giveUp(text)]
+            return [.giveUp(self.budget.exhaustion(after: reason))]
         }
         self.phase = .pausing(until: self.now + pause)
         return [restart] + self.placeIfDue()

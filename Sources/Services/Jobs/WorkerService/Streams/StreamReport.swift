@@ -139,6 +139,11 @@ package struct WrittenOutput: Hashable, Sendable {
             }
         }
 
+        /// Returns the name in the program of the sink that has the given name in checkpoints.
+        package static func title(of rawValue: String) -> String {
+            if case .side(let name) = Self(rawValue: rawValue) { name } else { rawValue }
+        }
+
         /// Creates a sink from its name in checkpoints, or returns nil if the name is unknown.
         init?(rawValue: String) {
             switch rawValue {

@@ -205,10 +205,7 @@ final class ViewDriver {
         guard let checkpoint = job.checkpoints.first, let new = try? self.manifests.read(checkpoint, present),
             new.isReady
         else {
-            let repeated = job.restarts.reasons.last {
-                $0.fault != .interrupted && !RestartBudget.view.allows(failures: Int($0.count))
-            }
-            return repeated.map { .failed($0.reason) }
+            return RestartBudget.view.repeatedFailure(in: job.restarts).map { .failed($0.reason) }
         }
         if let error = new.rowError { return .failed(error) }
         let ready = ViewReconciler.Verdict.ready(new.manifest.viewInput)

@@ -80,14 +80,13 @@ extension StreamRunner {
         let claimed = self.deliveries.all.filter { $0.order != nil }.map(\.sink.rawValue)
         for kept in self.keeper.kept where !claimed.contains(kept.sink) {
             guard let sink = self.deliveries.directMessageSink(named: kept.sink) else {
+                let name = WrittenOutput.Sink.title(of: kept.sink)
                 try self.job.options.recovery(
                     from: state.manifest.number,
-                    .removedWithKeptOutput(name: kept.sink),
+                    .removedWithKeptOutput(name: name),
                     recorded: nil
                 )
-                self.job.options.warn(
-                    "--allow-drop discards \(kept.count) records that were kept for the sink \(kept.sink)"
-                )
+                self.job.options.warn("--allow-drop discards \(kept.count) records that were kept for the sink \(name)")
                 continue
             }
             try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in

@@ -168,15 +168,16 @@ struct StreamDeliveries {
         let hasOutput = hasOutbox || !manifest.isSavepoint && !self.directSinks.contains { $0.name.rawValue == sink }
         // A delivery to a directory is never recorded.
         let isReliable = hasOutbox && (self.job.options.locator == nil || !manifest.isSavepoint)
+        let name = WrittenOutput.Sink.title(of: sink)
         let recovery = try self.job.options.recovery(
             from: manifest.number,
             hasOutput: hasOutput,
-            .removed(name: sink, isRecordReliable: isReliable),
+            .removed(name: name, isRecordReliable: isReliable),
             recorded: try? self.job.options.store?.deliveredCheckpoint(of: sink)
         )
         guard recovery == .abandon else { return }
         let text =
-            "checkpoint \(manifest.number) has output for the sink \(sink), which has been removed or changed; that "
+            "checkpoint \(manifest.number) has output for the sink \(name), which has been removed or changed; that "
             + "output is lost unless the earlier run has delivered it"
         self.job.warnings.report(HealthWarning(.lostOutput, .warning, text))
     }
