@@ -46,9 +46,17 @@ import Testing
         var supervisor = self.running(RestartPolicy(limit: 0))
         _ = supervisor.step(.present(self.nodes, lacking: isTied ? [self.nodes[1]] : []))
 
-        _ = supervisor.step(.avoid([self.nodes[0]: .disk(self.nodes[0])], members: [], faults: []))
+        _ = supervisor.step(.avoid([self.nodes[0]: .disk(self.nodes[0])], members: [], faults: [.disk(self.nodes[0])]))
 
         #expect(supervisor.place == self.nodes[isTied ? 0 : 1])
+    }
+
+    @Test func `a fault that has ended restarts no stream`() {
+        var supervisor = self.running(RestartPolicy())
+
+        _ = supervisor.step(.avoid([self.nodes[0]: .route(self.nodes[0], address: "db:1")], members: [], faults: []))
+
+        #expect(supervisor.place == self.nodes[0])
     }
 
     @Test func `the verdict on a lost worker waits for its node`() {

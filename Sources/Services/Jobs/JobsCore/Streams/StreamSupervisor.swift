@@ -201,7 +201,7 @@ package struct StreamSupervisor: Sendable {
         case .memberLost(let reason, let isNodeLost): return self.loseMember(reason, isNodeLost: isNodeLost)
         case .avoid(let avoided, let members, let faults):
             self.avoided = avoided
-            return self.leaveAvoidedNodes(members) + self.follow(self.replicator.avoid(faults))
+            return self.leaveAvoidedNodes(members, faults: faults) + self.follow(self.replicator.avoid(faults))
         case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
         case .noticed(let notice, let incarnation): return incarnation == self.incarnation ? self.apply(notice) : []
         case .stopRequested: return self.requestStop()
@@ -261,11 +261,15 @@ package struct StreamSupervisor: Sendable {
     private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) }.sparing(self.avoided) }
 
     /// Restarts the program if one of its workers is on an avoided node and can run elsewhere.
-    private mutating func leaveAvoidedNodes(_ members: [ReplicaID]) -> [Effect] {
+    private mutating func leaveAvoidedNodes(_ members: [ReplicaID], faults: [NodeFault]) -> [Effect] {
         // A checkpoint that is being committed may tie the program to the node that has its output.
         guard case .running(let home) = self.phase, self.stoppingSince == nil, self.loggingCount == 0 else { return [] }
         let leaving = members + (self.places.contains(home) ? [] : [home])
-        guard let fault = leaving.compactMap({ self.avoided[$0] }).min(), !self.lacksStartPositions else {
+        // A fault that has ended keeps only new workers away.
+        let causes = leaving.compactMap { self.avoided[$0] }.filter {
+            faults.contains($0) || $0 == .drained($0.nodes[0])
+        }
+        guard let fault = causes.min(), !self.lacksStartPositions else {
             self.drainsAt = nil
             return []
         }
