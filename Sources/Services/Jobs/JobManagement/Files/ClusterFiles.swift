@@ -152,8 +152,10 @@ package final class ClusterFiles: FileCluster {
     }
 
     package func follow(_ request: [UInt8], on node: UInt32) -> [UInt8]? {
+        // During a short break of a link, the stream keeps reading the other nodes.
+        let requests = FileSurvey(self.link) { (try? self.roster())?[$0.node]?.isUp == true }
         guard let id = (try? self.roster())?[node]?.id,
-            case .bytes(let reply)? = self.requests.ask(.file(.follow(request)), of: [id])[id]
+            case .bytes(let reply)? = requests.ask(.file(.follow(request)), of: [id])[id]
         else { return nil }
         return reply
     }
@@ -170,9 +172,10 @@ package final class ClusterFiles: FileCluster {
             )
         case .program, .worker: break
         }
-        self.board.report("the job \(reason)", adding: 1)
-        defer { self.board.report(nil, adding: -1) }
         let start = try self.roster()
+        let links = start.members.filter { $0.isUp && !$0.isPresent }.map { NodeFault.link(start.own, $0.id) }
+        self.board.report(links.map { "\($0), so " }.joined() + "the job \(reason)", adding: 1)
+        defer { self.board.report(nil, adding: -1) }
         for _ in 0..<Self.pollLimit {
             try self.checkIsWanted()
             Wakeup().wait(milliseconds: Self.pollMilliseconds)

@@ -8,6 +8,9 @@ struct NodeRoster: Sendable {
     struct Member: Sendable {
         let id: ReplicaID
         let host: String
+
+        /// Whether the cluster considers the node up, and whether it also responds to this node.
+        let isUp: Bool
         let isPresent: Bool
 
         /// Whether the node runs workers and has the job's labels, so that its files are input.
@@ -30,12 +33,15 @@ struct NodeRoster: Sendable {
             return Member(
                 id: member.id,
                 host: member.host,
+                isUp: member.isPresent,
                 isPresent: member.isPresent && !silent.contains(member.id.node) || member.id == own,
                 isEligible: isEligible
             )
         }
         // A node that has just started does not know the members yet.
-        if members.isEmpty { self.members = [Member(id: own, host: "", isPresent: true, isEligible: false)] }
+        if members.isEmpty {
+            self.members = [Member(id: own, host: "", isUp: true, isPresent: true, isEligible: false)]
+        }
     }
 
     var bytes: [UInt8] {
@@ -46,6 +52,7 @@ struct NodeRoster: Sendable {
             writer.write(member.id.node)
             writer.write(member.id.incarnation)
             writer.write(member.host)
+            writer.write(member.isUp)
             writer.write(member.isPresent)
             writer.write(member.isEligible)
         }
@@ -59,6 +66,7 @@ struct NodeRoster: Sendable {
             Member(
                 id: ReplicaID(node: try reader.read(), incarnation: try reader.read()),
                 host: try reader.readText(),
+                isUp: try reader.readFlag(),
                 isPresent: try reader.readFlag(),
                 isEligible: try reader.readFlag()
             )
