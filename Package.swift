@@ -332,7 +332,7 @@ let services: [Target] = [
     ),
     target(
         "Services/Jobs/JobsCore",
-        ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]
+        ["CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]
     ),
     target(
         "Services/Jobs/Storage",

@@ -87,7 +87,7 @@ import WireFormat
 @Suite struct MailboxTests {
     @Test func `messages are delivered once, in the order in which they were posted`() {
         let wakeup = Wakeup()
-        let mailbox = Mailbox(wakeup: wakeup)
+        let mailbox = Mailbox<SubtaskMessage>(wakeup: wakeup)
 
         mailbox.post(.assign([SplitID(rawValue: 3)]))
         mailbox.post(.noMoreSplits)
@@ -111,13 +111,13 @@ import WireFormat
         counters.addSpilled(bytes: 100, runs: 1)
         counters.addSpilled(bytes: 50, runs: 2)
 
-        #expect(counters.inputBytes == 15)
-        #expect(counters.inputRecords == 3)
-        #expect(counters.mappedPairs == 3)
-        #expect(counters.reducedKeys == 5)
-        #expect(counters.outputRecords == 7)
-        #expect(counters.rejectedRecords == 3)
-        #expect(counters.spilledBytes == 150)
-        #expect(counters.spilledRuns == 3)
+        #expect(counters.metrics.inputBytes == 15)
+        #expect(counters.metrics.inputRecords == 3)
+        #expect(counters.metrics.mappedPairs == 3)
+        #expect(counters.metrics.reducedKeys == 5)
+        #expect(counters.metrics.outputRecords == 7)
+        #expect(counters.metrics.rejectedRecords == 3)
+        #expect(counters.metrics.spilledBytes == 150)
+        #expect(counters.metrics.spilledRuns == 3)
     }
 }

@@ -38,8 +38,8 @@ import WireFormat
             ]
         )
         #expect(world.source.calls.closed == 2)
-        #expect(world.counters.inputRecords == 3)
-        #expect(world.counters.inputBytes == 8)
+        #expect(world.counters.metrics.inputRecords == 3)
+        #expect(world.counters.metrics.inputBytes == 8)
     }
 
     @Test func `after the last split, a subtask sends its remaining rows and closes every inbox`() throws {
@@ -61,7 +61,7 @@ import WireFormat
         #expect(world.inboxes.map(\.isExhausted) == [true, true])
         #expect(world.report.inputs.last == .subtaskFinished(Self.attempt))
         #expect(world.report.outputs[Self.attempt]?.parts == [])
-        #expect(world.counters.mappedPairs == 3)
+        #expect(world.counters.metrics.mappedPairs == 3)
     }
 
     @Test func `a full inbox makes the subtask wait and loses nothing`() throws {
@@ -155,7 +155,7 @@ import WireFormat
 
         #expect(world.report.outputs[Self.attempt]?.parts.map(\.partition) == [0])
         #expect(world.sink.events == [.opened(partition: 0), .finished(partition: 0)])
-        #expect(world.counters.outputRecords == 2)
+        #expect(world.counters.metrics.outputRecords == 2)
     }
 
     /// A map subtask with everything that it is connected to.
@@ -164,7 +164,7 @@ import WireFormat
         let source: InMemorySource
         let sink = InMemorySink()
         let report: RecordedReport
-        let mailbox = Mailbox(wakeup: Wakeup())
+        let mailbox = Mailbox<SubtaskMessage>(wakeup: Wakeup())
         let counters = WorkerCounters()
         let inboxes: [Inbox]
 

@@ -42,8 +42,8 @@ import WireFormat
             ]
         )
         #expect(world.sink.lines == ["a\t2", "b\t2", "c\t1"])
-        #expect(world.counters.reducedKeys == 3)
-        #expect(world.counters.outputRecords == 3)
+        #expect(world.counters.metrics.reducedKeys == 3)
+        #expect(world.counters.metrics.outputRecords == 3)
     }
 
     @Test(arguments: [
@@ -73,8 +73,8 @@ import WireFormat
 
         world.stepUntilEnd()
 
-        #expect(world.counters.spilledRuns >= 5)
-        #expect(world.counters.spilledBytes > 0)
+        #expect(world.counters.metrics.spilledRuns >= 5)
+        #expect(world.counters.metrics.spilledBytes > 0)
         #expect(world.report.inputs.last == .subtaskFinished(Self.attempt))
     }
 

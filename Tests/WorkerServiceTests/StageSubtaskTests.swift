@@ -9,7 +9,7 @@ import Testing
 /// Tests of the life cycle of a subtask downstream of the source, independent of its stage.
 @Suite struct StageSubtaskTests {
     private let calls = CallLog()
-    private let outcomes = CheckpointOutcomes(wakeup: Wakeup())
+    private let outcomes = Mailbox<CheckpointOutcome>(wakeup: Wakeup())
     private let inbox = StreamInbox(producers: [Wakeup()], consumer: Wakeup(), countLimit: 4, bytesLimit: 1 << 20)
     private let unaligned = UnalignedBarrier()
 
@@ -22,7 +22,6 @@ import Testing
         let sink = LoggedSink(calls: self.calls, duringEpochEnd: duringEpochEnd)
         try outlets.add(.output, to: sink, stage.results, number: 0)
         let wiring = StreamWiring(
-            wakeup: Wakeup(),
             report: LoggedReport(calls: self.calls),
             counters: StreamCounters(parallelism: 1, stageCount: 1),
             earlyMilliseconds: nil,

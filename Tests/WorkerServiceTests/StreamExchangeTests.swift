@@ -1,5 +1,6 @@
 import CoreTypes
 import Engine
+import JobsCore
 import Platform
 import Synchronization
 import Testing

@@ -96,13 +96,19 @@ import WireFormat
             .report(.subtaskCancelled(Self.attempt)),
             .output(Self.attempt, Self.result), .reading(SplitID(rawValue: 5), from: 1 << 40),
             .piece(RelayedPiece(partition: 1, attempt: 2, content: .csv, bytes: [7, 8])),
-            .metrics([SubtaskMetrics(attempt: Self.attempt, metrics: WorkMetrics(inputBytes: 5, rejectedRecords: 6))]),
+            .metrics([SubtaskMetrics(attempt: Self.attempt, metrics: Self.metrics(inputBytes: 5))]),
         ] + StreamMessages.event.map { .stream($0) } + Self.graphReports
 
     private static let stored = StoredOutput(
         ShuffleOutput(id: ShuffleOutput.ID(rawValue: 1 << 63), splits: [SplitID(rawValue: 4)]),
-        metrics: WorkMetrics(inputBytes: 1 << 40)
+        metrics: Self.metrics(inputBytes: 1 << 40)
     )
+
+    private static func metrics(inputBytes: Int64) -> WorkMetrics {
+        var metrics = WorkMetrics()
+        (metrics.inputBytes, metrics.rejectedRecords) = (inputBytes, 6)
+        return metrics
+    }
 
     private static var result: SubtaskResult {
         var result = SubtaskResult()

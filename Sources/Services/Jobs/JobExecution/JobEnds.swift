@@ -204,7 +204,9 @@ struct JobEnds: Sendable {
             rejectedExamples: examples.records.map { FailureText.text(of: $0, self.sight) },
             elapsed: elapsed
         )
-        if self.work.graph != nil { summary.operators = BatchMeter().operators(all, of: self.work) }
+        if self.work.graph != nil {
+            summary.operators = BatchMeter().operators(all, of: self.work.stages, isGraph: true)
+        }
         summary.isOutage = failure?.isOutage == true
         summary.fault = failure?.fault
         return summary
@@ -248,7 +250,7 @@ struct JobEnds: Sendable {
         status.spilledBytes = totals.spilledBytes
         status.rejectedRecords = totals.rejectedRecords
         status.restartCount = Int64(progress.restartCount)
-        status.operators = meter.operators(metrics, of: self.work)
+        status.operators = meter.operators(metrics, of: self.work.stages, isGraph: self.work.graph != nil)
         status.retryProblem = self.retries.problem
         snapshot.batch = status
         return snapshot

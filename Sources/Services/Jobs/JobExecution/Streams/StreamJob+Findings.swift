@@ -14,27 +14,27 @@ internal import WorkerService
 extension StreamJob {
     /// Logs the warnings that have not been logged yet.
     func reportFindings() {
-        self.reportNilKeys()
-        self.reportMissingFields()
-        // Check the time unit first, because a wrong unit can also make event times appear to be in the future.
-        guard
-            let text = self.unitText ?? self.counters.findings.compactMap({ self.futureText($0) }).first
-        else { return }
-        let isNew = self.state.withLock { state in
-            guard !state.hasReportedFindings else { return false }
-            state.hasReportedFindings = true
-            state.metrics.note = state.metrics.note ?? text
-            return true
+        let (hasEnded, hasFailed, firstRecordAt) = self.state.withLock {
+            ($0.worker == nil, $0.failure != nil, $0.monitor.firstRecordAt)
         }
-        if isNew { (self.unitText == nil ? self.options.warn : self.warnings.log)(text) }
+        let (now, isBounded) = (self.now, self.endpoints.sources.areBounded)
+        // A bounded stream warns at its end, when the counts are final.
+        if hasEnded || !isBounded { self.warnings.logOnce(.nilKeys, self.flowDiagnosis.nilKeys) }
+        let hasWaited = !isBounded && now - (firstRecordAt ?? now) >= Self.missingFieldMilliseconds
+        if !hasFailed, hasEnded || hasWaited { self.warnings.logOnce(.missingFields, self.missingFields?.text) }
+        // Check the time unit first, because a wrong unit can also make event times appear to be in the future.
+        let text = self.unitText ?? self.counters.findings.compactMap { self.futureText($0) }.first
+        guard let text, self.warnings.isFirst(.eventTimes) else { return }
+        self.state.withLock { $0.note = $0.note ?? text }
+        (self.unitText == nil ? self.options.warn : self.warnings.log)(text)
     }
 
-    var flowDiagnosis: FlowDiagnosis {
+    var flowDiagnosis: FlowDiagnosis<StepFlow> {
         FlowDiagnosis(
             graph: self.stream.graph,
             source: self.source,
-            external: self.stream.external,
-            findings: self.counters.operatorFindings,
+            expectedFields: { self.stream.external?.expectedFields(of: $0) ?? [] },
+            findings: self.counters.operatorFindings.map { ($0.takenCount, $0.nilKeyCount, $0.steps) },
             rejectedCount: self.counters.rejectedRecords,
             isBounded: self.endpoints.sources.areBounded
         )
@@ -89,33 +89,8 @@ extension StreamJob {
     /// The time after the first record within which an optional field can occur without a warning.
     private static let missingFieldMilliseconds: Int64 = 5_000
 
-    /// Logs a one-time warning about the fields that no record has.
-    private func reportMissingFields() {
-        let (now, isBounded) = (self.now, self.endpoints.sources.areBounded)
-        let isDue = self.state.withLock { state in
-            let hasWaited = !isBounded && now - (state.firstRecordAt ?? now) >= Self.missingFieldMilliseconds
-            return !state.hasReportedMissingFields && state.failure == nil && (state.worker == nil || hasWaited)
-        }
-        guard isDue, let text = self.missingFields?.text else { return }
-        self.state.withLock { $0.hasReportedMissingFields = true }
-        self.warnings.log(text)
-    }
-
-    /// Logs a one-time warning about nil keys.
-    ///
-    /// A bounded stream warns at its end, when the count is final. An unbounded stream warns at the first record with a
-    /// nil key.
-    private func reportNilKeys() {
-        let isDue = self.state.withLock {
-            !$0.hasReportedNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
-        }
-        guard isDue, let text = self.flowDiagnosis.nilKeys else { return }
-        self.state.withLock { $0.hasReportedNilKeys = true }
-        self.warnings.log(text)
-    }
-
     /// Returns a description of the nil keys, and of the join keys that cannot match because of their types.
-    func keyProblems(_ flow: FlowDiagnosis) -> String? {
+    func keyProblems(_ flow: FlowDiagnosis<StepFlow>) -> String? {
         let texts = [self.stream.warnings?.mismatchedKeys, flow.nilKeys].compactMap(\.self)
         return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }
@@ -145,9 +120,16 @@ extension StreamJob {
     /// Logs a one-time warning when an unbounded stream, which may never print a summary, drops a late record.
     func reportLateRecords() {
         guard self.counters.lateRecords > 0, !self.endpoints.sources.areBounded else { return }
-        let totals = self.state.withLock { $0.hasReportedLateRecords ? nil : self.totals($0) }
-        guard let cause = totals?.lateCause(self.endpoints.sources) else { return }
-        self.state.withLock { $0.hasReportedLateRecords = true }
-        self.warnings.log("\(self.stream.name) has started to drop late records: \(cause)")
+        let cause = { self.state.withLock { self.totals($0) }.lateCause(title: self.title(ofSource:)) }
+        self.warnings.logOnce(
+            .lateRecords,
+            cause().map { "\(self.stream.name) has started to drop late records: \($0)" }
+        )
+    }
+}
+
+extension StepFlow: SampledFlow {
+    package static func suggestion(for missing: [String], examples: String) -> String {
+        MissingField.suggestion(for: missing, examples: examples)
     }
 }

@@ -102,10 +102,7 @@ extension StreamJob {
 
     /// Stops the worker processes, and waits for them to exit if this process can observe their exit.
     func endProcesses() {
-        let processes = self.state.withLock { state in
-            defer { state.processes = [] }
-            return state.processes
-        }
+        let processes = self.state.withLock { exchange(&$0.processes, with: []) }
         for process in processes { process.end() }
     }
 
@@ -128,5 +125,5 @@ extension StreamJob {
     package var canRestart: Bool { self.options.store != nil }
 
     /// Whether the stream has completed a checkpoint.
-    package var hasProgressed: Bool { self.state.withLock { $0.metrics.completedCheckpoints > 0 } }
+    package var hasProgressed: Bool { self.state.withLock { $0.checkpoints.completedCount > 0 } }
 }

@@ -26,25 +26,10 @@ extension StreamJob {
     func sample() {
         self.reportFindings()
         self.reportLateRecords()
-        let now = self.now
-        let blocked = self.counters.blockedCounts
-        let parallelism = Double(self.stream.parallelism)
-        let operators = zip(self.counters.operators, self.counters.blockedCounts(in: self.stream))
-        let sample = StreamMonitor.Sample(
-            now: now,
-            inputRecords: self.counters.inputRecords,
-            outputRecords: self.outputRecords,
-            watermark: self.counters.watermark,
-            blockedSources: Double(blocked.sources) / parallelism,
-            blockedWriters: Double(blocked.writers) / parallelism,
-            operators: operators.map { metrics, blockedCount in
-                .init(busyNanoseconds: metrics.busyNanoseconds, blocked: Double(blockedCount) / parallelism)
-            }
-        )
-        self.state.withLock { state in
-            state.monitor.add(sample)
-            state.loads.take(self.counters.subtasks.flatMap { $0 }.map(\.busyNanoseconds), at: now)
-            if state.firstRecordAt == nil, sample.inputRecords > 0 { state.firstRecordAt = now }
+        let (work, blocked) = (self.counters.subtasks, self.counters.blockedCounts(in: self.stream))
+        let (records, watermark) = ((self.counters.inputRecords, self.outputRecords), self.counters.watermark)
+        self.state.withLock {
+            $0.monitor.add(work, blockedCounts: blocked, records: records, watermark: watermark, now: self.now)
         }
     }
 
@@ -53,7 +38,10 @@ extension StreamJob {
         let now = self.now
         let wall = SystemWallClock().millisecondsSince1970
         return self.state.withLock { state in
-            var metrics = state.metrics
+            var metrics = StreamMetrics()
+            (metrics.note, metrics.checkpointProblem) = (state.note, state.checkpoints.lastProblem)
+            metrics.completedCheckpoints = state.checkpoints.completedCount
+            metrics.abandonedCheckpoints = state.checkpoints.abandonedCount
             metrics.status = self.status(state, now: now, wall: wall)
             self.addHistory(state, to: &metrics.status)
             metrics.firings = self.counters.firings
@@ -74,15 +62,13 @@ extension StreamJob {
         status.writtenAt = wall
         status.deliveryProblem = state.deliveryProblem ?? (state.phase == .running ? self.counters.sinkWarning : nil)
         status.warning = self.counters.warning ?? status.deliveryProblem
-        status.checkpointProblem = state.checkpointProblem
-        if self.tracksEventTime { status.slowestSplit = self.counters.slowestSplit }
+        // No split can hold back event time if windows stay open until the input ends.
+        if self.stream.order != .unknown, self.options.usesEventTime {
+            status.slowestSplit = self.counters.slowestSplit
+        }
         status.inputRecords = self.counters.inputRecords
         status.outputRecords = self.outputRecords
-        status.inputPerSecond = state.monitor.inputPerSecond
-        status.outputPerSecond = state.monitor.outputPerSecond
-        status.silence = state.monitor.silence
         status.watermark = self.counters.watermark
-        status.watermarkStill = state.monitor.watermarkStill
         // If windows stay open until the input ends, there is no closing time to report.
         if self.stream.order != .unknown { status.closingTime = self.counters.closingTime }
         status.waitingKeys = Int64(self.counters.state.keyCount)
@@ -96,41 +82,28 @@ extension StreamJob {
         status.heldCount = Int64(splits.held)
         status.lagRecords = state.failure == nil ? self.lagRecords : nil
         status.retainedLogBytes = self.endpoints.sources.retainedLogBytes
-        status.sourcePressure = Int64(state.monitor.sourcePressure)
-        status.windowPressure = Int64(state.monitor.windowPressure)
         status.lateRecords = self.counters.lateRecords
         status.rejectedRecords = self.counters.rejectedRecords
         if self.stream.external != nil {
             let counts = self.counters.operatorFindings.reduce(into: QueryCounts()) { $0.add($1.counts) }
             for counter in QueryCounter.allCases { status.queryCounts[counter] = Int64(counts[counter]) }
         }
-        status.recoveryMilliseconds = state.firstRecordAt
-        status.operators = self.operators(state.monitor, state.loads)
+        state.monitor.describe(self.counters.subtasks, stageNames: self.stream.graph.stages.map(\.name), in: &status)
         let flow = self.flowDiagnosis
         status.droppingOperator = flow.droppingOperator
         if let missing = self.missingFields, missing.severity == .problem { status.missingFields = missing.text }
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
         status.uptime = now
-        if self.options.store != nil { self.addCheckpoints(to: &status, state, now: now, wall: wall) }
-        return status
-    }
-
-    private func addCheckpoints(to status: inout StreamStatus, _ state: State, now: Int64, wall: Int64) {
+        guard self.options.store != nil else { return status }
         status.checkpointInterval = self.options.checkpoints.interval
-        status.checkpoint = state.checkpoint?.number
-        let checkpointAt = state.checkpoint?.endedAt ?? state.restored.map { min(0, now - (wall - $0.createdAt)) } ?? 0
-        status.checkpointAge = now - checkpointAt
-        if state.viewSchedule?.isReady ?? state.restored?.isReady == true {
-            status.freshness = self.options.view?.freshness
-        }
-        if let schedule = state.viewSchedule {
-            // An idle view takes no checkpoints, because its last one stays current.
-            status.checkpointInterval = schedule.interval
-            if state.checkpoint != nil { status.checkpointAge = now - max(checkpointAt, schedule.confirmedAt) }
-        }
-        status.checkpointMilliseconds = state.checkpoint?.milliseconds
-        status.checkpointBytes = state.checkpoint?.bytes
-        status.delivering = state.deliveringSince.map { now - $0 }
+        state.checkpoints.describe(
+            in: &status,
+            view: state.viewSchedule,
+            freshness: self.options.view?.freshness,
+            now: now,
+            wall: wall
+        )
+        return status
     }
 
     /// The number of results, which for a view are the changes that its last operator has stored.
@@ -147,14 +120,23 @@ extension StreamJob {
 
     /// Returns the record counts that belong to a checkpoint, or the current ones.
     func totals(_ state: State, at checkpoint: Int64? = nil) -> StreamTotals {
-        StreamTotals(self.stream, restored: state.restored?.counts ?? [:], self.counters.ledger.counts(at: checkpoint))
+        let subtasks = self.counters.ledger.counts(at: checkpoint).map { key, counts in
+            let stage = key.subtask.position(in: self.stream) - 1
+            return (stage < 0 ? key.source : self.stream.graph.sources.count + stage, counts)
+        }
+        return StreamTotals(self.stream.graph, restored: state.checkpoints.restored?.counts ?? [:], subtasks)
+    }
+
+    func title(ofSource name: String) -> String {
+        // The source of a chain has no name in the program.
+        self.stream.isDataflow ? name : self.endpoints.sources.parts.map(\.source.summary).joined(separator: " or ")
     }
 
     /// Adds the fields that also cover earlier runs.
     private func addHistory(_ state: State, to status: inout StreamStatus) {
         let totals = self.totals(state)
-        (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(self.endpoints.sources))
-        status.warnings = self.warnings.all + (self.counters.inputRecords > 0 ? [] : state.restoredMismatches)
+        (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(title: self.title(ofSource:)))
+        status.warnings = self.warnings.current.all + (self.counters.inputRecords > 0 ? [] : state.restoredMismatches)
         if let missing = self.missingFields, missing.severity != .problem { status.warnings.append(missing) }
         if state.viewSchedule?.started.coveredAt != nil, case let time = self.counters.coverage.eventTime,
             time.current == WatermarkTracker.none, time.reachable != WatermarkTracker.none,
@@ -163,42 +145,12 @@ extension StreamJob {
             let text = "no window closes until '\(split)' has a record or becomes idle (idle_after)"
             status.warnings.append(HealthWarning(.stale, .warning, text))
         }
-        if state.keptCount > 0, state.phase == .running {
-            let text = "some output is kept until all splits have caught up with it, so that it stays in order"
-            status.warnings.append(HealthWarning(.slow, .note, text))
-        }
+        if state.phase == .running, let warning = state.checkpoints.keptWarning { status.warnings.append(warning) }
         let changes = status.warnings.filter(\.isAboutDefinitions).map(\.text)
         status.changedDefinitions = changes.isEmpty ? nil : changes.joined(separator: "; ")
         status.retryProblem = RetryBoard.process.problem
-        status.restoredCheckpoint = state.restored?.number
-        if state.checkpoint == nil, state.phase != .finished { status.restartProblem = state.restartProblem }
-    }
-
-    private func operators(_ monitor: StreamMonitor, _ loads: SubtaskLoads) -> [OperatorStatus] {
-        zip(self.counters.operators, self.counters.subtasks).enumerated().map { place, work in
-            let (metrics, subtasks) = work
-            let load = monitor.load(ofOperator: place, subtaskCount: self.stream.parallelism)
-            let hasTime = ![WatermarkTracker.none, WatermarkTracker.end].contains(metrics.watermark)
-            var status = OperatorStatus(
-                name: place == 0 ? "read" : self.stream.graph.stages[place - 1].name,
-                records: metrics.records,
-                bytes: metrics.bytes,
-                busyPercent: Int64(load.busy),
-                pressurePercent: Int64(load.pressure),
-                watermark: hasTime ? metrics.watermark : nil
-            )
-            status.record(
-                subtasks.enumerated().map { index, work in
-                    SubtaskStatus(
-                        number: Int64(index),
-                        records: work.records,
-                        bytes: work.bytes,
-                        busyPercent: loads.percent(of: place * subtasks.count + index)
-                    )
-                }
-            )
-            return status
-        }
+        status.restoredCheckpoint = state.checkpoints.restored?.number
+        if state.checkpoints.newest == nil, state.phase != .finished { status.restartProblem = state.restartProblem }
     }
 
     /// Writes the status file that `weir why` reads.
@@ -208,9 +160,4 @@ extension StreamJob {
         guard let directory = self.options.stateDirectory else { return }
         try? StatusFile(disk: LocalDisk(), directory: directory).write(self.metrics.status)
     }
-}
-
-extension StreamJob {
-    /// Whether a split can hold back event time, which it cannot if windows stay open until the input ends.
-    fileprivate var tracksEventTime: Bool { self.stream.order != .unknown && self.options.usesEventTime }
 }

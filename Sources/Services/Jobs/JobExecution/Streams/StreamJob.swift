@@ -22,17 +22,6 @@ package final class StreamJob: Sendable {
         /// The record that was found to be out of time order, if the stream assumed ordered input.
         var disorder: TimedPlace?
 
-        /// Whether the warning about suspicious event times has been logged.
-        var hasReportedFindings = false
-        var hasReportedNilKeys = false
-        var hasReportedMissingFields = false
-        var hasReportedLateRecords = false
-        var hasReportedNewPartition = false
-        var hasReportedUnevenFiles = false
-
-        /// The checkpoint from which this run resumed.
-        var restored: (number: Int64, counts: StreamTotals.Table, createdAt: Int64, isReady: Bool)?
-
         /// The mismatches of the earlier run, which apply until this run has read records to judge by.
         var restoredMismatches: [HealthWarning] = []
 
@@ -55,27 +44,14 @@ package final class StreamJob: Sendable {
         var events: [StreamEvent] = []
         var splits: [SplitProgress] = []
         var rejected = RejectedExamples()
-        var metrics = StreamMetrics()
+        var note: String?
         var monitor = StreamMonitor()
         var viewSchedule: ViewSchedule?
-        var loads = SubtaskLoads()
+        var checkpoints = CheckpointHistory()
         var spans = StreamSpans()
-
-        /// The reason why the last checkpoint was abandoned, if none has completed since.
-        var checkpointProblem: String?
 
         /// The reason why a delivery is being retried, if any.
         var deliveryProblem: String?
-
-        /// The number of records that the newest checkpoint keeps for a later one to deliver.
-        var keptCount: Int64 = 0
-
-        /// The time at which the current delivery of a checkpoint's output started.
-        var deliveringSince: Int64?
-
-        /// The time at which the first record was read.
-        var firstRecordAt: Int64?
-        var checkpoint: (number: Int64, milliseconds: Int64, bytes: Int64, endedAt: Int64)?
     }
 
     package let id: JobID
@@ -150,6 +126,8 @@ package final class StreamJob: Sendable {
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
     }
 
+    var subtaskCount: Int { (1 + self.stream.stageCount) * self.stream.parallelism }
+
     /// The time in milliseconds since the stream started.
     var now: Int64 { (SystemMonotonicClock().now - self.started).milliseconds }
 
@@ -208,9 +186,7 @@ package final class StreamJob: Sendable {
         // For an unbounded stream, the earlier warning reported only the count at the time of the first affected
         // record.
         if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
-        if case let count = self.state.withLock({ $0.keptCount }), count > 0 {
-            let text =
-                "the checkpoint keeps \(count) records that are ahead of unread input, and a resumed run delivers them"
+        if let text = self.state.withLock({ $0.checkpoints.keptSummary }) {
             // The result of a cluster's job has its log, but not this note.
             if self.options.locator != nil { self.warnings.log(text) }
             metrics.note = metrics.note.map { "\($0); \(text)" } ?? text
@@ -227,8 +203,6 @@ package final class StreamJob: Sendable {
             inputBytes: self.counters.inputBytes,
             inputRecords: self.counters.inputRecords,
             mappedPairs: self.counters.mappedPairs,
-            shuffledRows: 0,
-            shuffledBytes: 0,
             reducedKeys: self.counters.firings,
             outputRecords: self.counters.outputRecords,
             outputBytes: self.counters.outputBytes,

@@ -59,12 +59,8 @@ extension StreamRunner {
         self.settledSplits.settle(number, isStored: false)
         self.writer?.abandon(number)
         self.job.state.withLock { state in
-            state.metrics.abandonedCheckpoints += 1
+            state.checkpoints.noteAbandoned(number, reason)
             state.spans.end(checkpoint: number, failure: "the checkpoint was abandoned: \(reason.rawValue)")
-            guard reason == .timeout else { return }
-            let problem = "checkpoint \(number) did not complete in time (--checkpoint-timeout)"
-            state.metrics.checkpointProblem = problem
-            state.checkpointProblem = problem
         }
     }
 
@@ -72,11 +68,7 @@ extension StreamRunner {
     ///
     /// The checkpoint store may be permanently unavailable, and the stop must not hang.
     private func failStop() {
-        let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it cannot be written"
-        let seconds = CheckpointCoordinator.stopTimeout / 1_000
-        let message =
-            "the final checkpoint did not complete within \(seconds) s: \(problem); --resume will reprocess the input "
-            + "after the newest complete checkpoint"
+        let message = self.job.state.withLock { $0.checkpoints.stopFailure }
         self.job.fail(JobFailure(ConnectorError(.external, retry: .never, message)))
     }
 
@@ -139,23 +131,17 @@ extension StreamRunner {
             let hasBulkOutput = manifest.deliveries.contains { !messages.contains($0.sink) }
             self.pace.noteStored(startedAt: began, now: now, byteCount: bytes, hasBulkOutput: hasBulkOutput)
             self.keeper.noteStored(manifest)
-            self.job.state.withLock { state in
-                state.checkpoint = (number, now - began, bytes, now)
-                state.keptCount = manifest.keptOutput.reduce(0) { $0 + $1.count }
-                state.checkpointProblem = nil
-                state.metrics.completedCheckpoints += 1
+            let kept = manifest.keptOutput.reduce(0) { $0 + $1.count }
+            self.job.state.withLock {
+                $0.checkpoints.noteStored(number, since: began, bytes: bytes, keptCount: kept, now: now)
             }
             self.perform(self.coordinator.step(.stored(number, now: now)), stored: manifest)
         case .failure(let error):
-            if self.job.state.withLock({ $0.checkpointProblem == nil }) {
+            if self.job.state.withLock({ $0.checkpoints.noteFailure("checkpoint \(number): \(error)") }) {
                 self.job.warnings.log("cannot write checkpoint \(number): \(error)")
             }
             self.view?.schedule.noteFailed(now: now)
             // The job continues, because the previous checkpoint still exists and the next one may succeed.
-            self.job.state.withLock { state in
-                state.metrics.checkpointProblem = "checkpoint \(number): \(error)"
-                state.checkpointProblem = state.metrics.checkpointProblem
-            }
             self.perform(self.coordinator.step(.storeFailed(number, now: now)))
         }
     }
@@ -183,11 +169,7 @@ extension StreamRunner {
             throw ConnectorError(.external, retry: .never, "\(error)")
         }
         let now = self.job.now
-        self.job.state.withLock { state in
-            (state.checkpoint, state.keptCount) = ((number, now - began, 0, now), 0)
-            state.checkpointProblem = nil
-            state.metrics.completedCheckpoints += 1
-        }
+        self.job.state.withLock { $0.checkpoints.noteStored(number, since: began, bytes: 0, keptCount: 0, now: now) }
         self.deliver(draft.manifest, written: outputs)
         try self.deliveries.finish()
         for (part, splits) in draft.positions {
@@ -233,7 +215,7 @@ extension StreamRunner {
         )
         manifest.isSavepoint = self.coordinator.isLast(number)
         manifest.counts = self.job.state.withLock { self.job.totals($0, at: number) }.table
-        manifest.warnings = self.job.warnings.all.filter(\.isPermanent)
+        manifest.warnings = self.job.warnings.current.all.filter(\.isPermanent)
         self.job.addMismatches(to: &manifest)
         for (name, ends) in self.job.outputEnds { manifest[endsOf: name] = ends.current() }
         manifest.operators = self.job.stream.operatorShapes
@@ -329,7 +311,7 @@ extension StreamRunner {
         let span = self.job.state.withLock { $0.spans.parent(checkpoint: number) }
         self.deliveries.start(manifest, written: written, under: span)
         self.job.state.withLock { state in
-            let bytes = state.checkpoint.flatMap { $0.number == number ? $0.bytes : nil }
+            let bytes = state.checkpoints.newest.flatMap { $0.number == number ? $0.bytes : nil }
             state.spans.end(checkpoint: number, bytes: bytes)
         }
     }

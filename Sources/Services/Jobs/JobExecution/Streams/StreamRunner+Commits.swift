@@ -38,14 +38,14 @@ extension StreamRunner {
         let (job, done) = (self.job, Wakeup())
         let caller = job.caller { job.state.withLock { $0.failure != nil } }
         let call = BackgroundCall("weir-commit", wakeup: done) { () throws(ConnectorError) in try caller.run(body) }
-        let (start, subtaskCount) = (job.now, (1 + job.stream.stageCount) * job.stream.parallelism)
+        let (start, subtaskCount) = (job.now, job.subtaskCount)
         var (probes, statusAt) = (SinkProbes(), start)
-        defer { job.state.withLock { $0.deliveringSince = nil } }
+        defer { job.state.withLock { $0.checkpoints.deliveringSince = nil } }
         while true {
             done.wait(milliseconds: Self.tickMilliseconds)
             if let result = call.result { return try result.get() }
             let (isRunning, isStopping) = job.state.withLock { state in
-                state.deliveringSince = start
+                state.checkpoints.deliveringSince = start
                 return (state.phase == .running && state.ended < subtaskCount, state.isStopping)
             }
             if isRunning { self.post(.tick(job.now)) }

@@ -47,7 +47,7 @@ extension StreamRunner {
             )
         }
         guard let note = self.change(in: found) else { return }
-        self.job.state.withLock { $0.metrics.note = $0.metrics.note.map { "\($0); \(note)" } ?? note }
+        self.job.state.withLock { $0.note = $0.note.map { "\($0); \(note)" } ?? note }
     }
 
     private func change(in found: [FoundSplit]) -> String? {
@@ -106,7 +106,7 @@ extension StreamRunner {
                 if let newest, newest < .max { self.coordinator.skipNumbers(through: newest) }
                 continue
             }
-            let tokens = manifest.deliveries.filter { $0.sink == name.rawValue }.map(\.token)
+            let tokens = manifest.tokens(of: name)
             let newest = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 try sink.newestEpoch(besides: tokens)
             }
@@ -132,7 +132,7 @@ extension StreamRunner {
     func noteFailedStart(_ error: ConnectorError) {
         self.job.state.withLock { state in
             guard !state.isStopping else {
-                state.metrics.note = "the stream was stopped before it started to read"
+                state.note = "the stream was stopped before it started to read"
                 state.phase = .cancelled
                 return
             }

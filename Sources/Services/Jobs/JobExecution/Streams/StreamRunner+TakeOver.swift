@@ -13,7 +13,7 @@ extension StreamRunner {
         var newest: Int64 = 0
         let warn = self.job.options.warn
         for (name, sink) in self.sinks {
-            let tokens = manifest.deliveries.filter { $0.sink == name.rawValue }.map(\.token)
+            let tokens = manifest.tokens(of: name)
             let epoch = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) -> Int64? in
                 let epoch = try sink.newestEpoch(besides: tokens)
                 guard epoch != .max else {

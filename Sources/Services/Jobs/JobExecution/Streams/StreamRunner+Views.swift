@@ -109,8 +109,8 @@ extension StreamRunner {
             return Self.tickMilliseconds
         }
         let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
-        var activity = blockCount + self.job.warnings.changeCount + options.alarmCount()
-        let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.changeCount > 0
+        var activity = blockCount + self.job.warnings.current.changeCount + options.alarmCount()
+        let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.current.changeCount > 0
         let eventTime = self.job.counters.coverage.eventTime
         // Event time can also advance without input, and the rows that it releases then reach another stage.
         // Other views must ignore those counts, because the rows that a barrier flushes would cause another checkpoint.
@@ -148,7 +148,7 @@ extension StreamRunner {
         if let time = progress.coveredAt { input.coveredAt = wall - (self.job.now - time) }
         input.token = progress.token
         if self.view?.schedule.hasStartedChanges == true { input.changedAt = wall }
-        if let change = self.job.warnings.missedChange { input.noteDoubt(change) }
+        if let change = self.job.warnings.current.missedChange { input.noteDoubt(change) }
         for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
             let prefix = part.name + ":"
             let count = manifest.splits.count { $0.position > 0 && $0.name.hasPrefix(prefix) }

@@ -25,6 +25,9 @@ struct StreamRunner {
     /// The time from the start of the newest checkpoint to the last snapshot that a source has reported for it.
     var barriers: ClosedRange<Int64> = 0...0
 
+    /// The time until which a reader of the newest checkpoint has delayed early checkpoints.
+    var heldUntil: Int64 = 0
+
     /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
     /// The newest checkpoint for which a running subtask has reported a snapshot.
@@ -87,7 +90,7 @@ struct StreamRunner {
         if !self.transactionalGroups.isEmpty || job.options.readsViews { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
             configuration: configuration,
-            subtaskCount: (1 + job.stream.stageCount) * job.stream.parallelism,
+            subtaskCount: job.subtaskCount,
             retained: self.recovery.retained,
             lastNumber: self.recovery.lastNumber
         )
@@ -95,19 +98,16 @@ struct StreamRunner {
         self.silence = job.options.untilIdle.map { SilenceWatch(limit: $0) }
         job.state.withLock { state in
             state.worker = self.worker
-            state.restored = self.recovery.start.state.map {
+            state.checkpoints.restored = self.recovery.start.state.map {
                 (
                     $0.manifest.number, $0.manifest.counts ?? [:], $0.manifest.createdAt,
                     $0.manifest.viewInput.coveredAt != nil
                 )
             }
-            state.metrics.note = self.recovery.note ?? job.options.note
+            state.note = self.recovery.note ?? job.options.note
         }
         if let manifest = self.recovery.start.state?.manifest {
-            // A checkpoint of an earlier release has only the doubt of a view.
-            let doubts = manifest.viewInput.doubt.map { [HealthWarning(missedChange: $0)] } ?? []
-            let permanent = manifest.warnings.filter(\.isPermanent)
-            job.warnings.restore(permanent.isEmpty ? doubts : permanent)
+            job.warnings.history.withLock { $0.restore(manifest.warnings, doubt: manifest.viewInput.doubt) }
             job.restoreMismatches(from: manifest)
             job.warnOfDamagedCounts(in: manifest)
             for (name, ends) in job.outputEnds { ends.restore(manifest[endsOf: name]) }
@@ -274,9 +274,8 @@ struct StreamRunner {
     // MARK: Running
 
     private mutating func loop() {
-        let subtaskCount = (1 + self.job.stream.stageCount) * self.job.stream.parallelism
         var tickedAt: Int64 = 0
-        while self.job.state.withLock({ $0.ended < subtaskCount }) {
+        while self.job.state.withLock({ $0.ended < self.job.subtaskCount }) {
             self.takeEvents()
             var interval = self.observeView()
             if self.awaitsOnlyCommit { interval = Self.commitTickMilliseconds }
@@ -328,7 +327,7 @@ struct StreamRunner {
         // A checkpoint starts only after the previous one has been delivered, so at most one is undelivered.
         return !self.deliveries.areBusy
             && self.job.state.withLock { state in
-                state.deliveringSince = nil
+                state.checkpoints.deliveringSince = nil
                 return state.failure == nil
             }
     }
@@ -339,7 +338,9 @@ struct StreamRunner {
         let (isBusy, hindrance) = (self.deliveries.areBusy, self.deliveries.hindrance)
         self.job.state.withLock { state in
             state.deliveryProblem = hindrance
-            if isBusy != (state.deliveringSince != nil) { state.deliveringSince = isBusy ? now : nil }
+            if isBusy != (state.checkpoints.deliveringSince != nil) {
+                state.checkpoints.deliveringSince = isBusy ? now : nil
+            }
         }
         // A view reports to its manager instead.
         guard now - self.statusAt >= Self.statusMilliseconds, self.view == nil else { return }
@@ -367,10 +368,7 @@ struct StreamRunner {
     }
 
     private mutating func takeEvents() {
-        let events = self.job.state.withLock { state in
-            defer { state.events = [] }
-            return state.events
-        }
+        let events = self.job.state.withLock { exchange(&$0.events, with: []) }
         for event in events {
             switch event {
             case .snapshot(let snapshot, let subtask, let number):
@@ -457,7 +455,7 @@ struct StreamRunner {
     /// Whether a subtask may be waiting for a writer, because it has not yet reported its final snapshot.
     private var mayBeWriting: Bool {
         let snapshotCount = self.coordinator.pendingNumber.flatMap { self.parts[$0]?.count } ?? 0
-        return !self.isSuspended && snapshotCount < (1 + self.job.stream.stageCount) * self.job.stream.parallelism
+        return !self.isSuspended && snapshotCount < self.job.subtaskCount
     }
 
     /// Whether stopping the stream takes a checkpoint from which it can resume.

@@ -18,7 +18,7 @@ final class MapSubtask: Subtask {
     /// The output store if the job uses a stored shuffle, in which case `targets` is empty.
     private let store: OutputStore?
     private var writer: OutputWriter?
-    private let mailbox: Mailbox
+    private let mailbox: Mailbox<SubtaskMessage>
     private let wakeup: Wakeup
     private let report: any WorkerReport
     private let counters: WorkerCounters
@@ -286,7 +286,7 @@ final class MapSubtask: Subtask {
 
 /// The objects through which a subtask communicates with its worker.
 struct SubtaskWiring {
-    let mailbox: Mailbox
+    let mailbox: Mailbox<SubtaskMessage>
     let wakeup: Wakeup
     let report: any WorkerReport
     let counters: WorkerCounters

@@ -21,8 +21,8 @@ enum SubtaskStep {
 }
 
 /// A FIFO queue of messages for one subtask.
-final class Mailbox: Sendable {
-    private let messages = Mutex<[SubtaskMessage]>([])
+final class Mailbox<Message: Sendable>: Sendable {
+    private let messages = Mutex<[Message]>([])
     private let isStopped = Atomic<Bool>(false)
     private let wakeup: Wakeup
 
@@ -30,7 +30,7 @@ final class Mailbox: Sendable {
         self.wakeup = wakeup
     }
 
-    func post(_ message: SubtaskMessage) {
+    func post(_ message: Message) {
         self.messages.withLock { $0.append(message) }
         self.wakeup.signal()
     }
@@ -43,7 +43,7 @@ final class Mailbox: Sendable {
 
     var isCancelled: Bool { self.isStopped.load(ordering: .acquiring) }
 
-    func take() -> [SubtaskMessage] {
+    func take() -> [Message] {
         self.messages.withLock { messages in
             defer { messages = [] }
             return messages

@@ -25,7 +25,7 @@ package final class Worker: Sendable {
 
     /// The attempts assigned to each thread, with readers last.
     private let members: [[SubtaskAttempt]]
-    private let mailboxes: [SubtaskID: Mailbox]
+    private let mailboxes: [SubtaskID: Mailbox<SubtaskMessage>]
     private let isServingStopped = Atomic<Bool>(false)
     private let clock = SystemMonotonicClock()
 
@@ -54,7 +54,7 @@ package final class Worker: Sendable {
         // Schedule consumers first, because they drain the queues that would otherwise block the readers.
         let stages = Dictionary(grouping: share.attempts, by: \.subtask.stage).sorted { $0.key > $1.key }
         var members: [[SubtaskAttempt]] = threads.wakeups.map { _ in [] }
-        var mailboxes: [SubtaskID: Mailbox] = [:]
+        var mailboxes: [SubtaskID: Mailbox<SubtaskMessage>] = [:]
         var inboxes: [Int: Inbox] = [:]
         let waiting = Self.waitingBatches(work, share)
         for (stage, attempts) in stages {
@@ -130,7 +130,7 @@ package final class Worker: Sendable {
     private struct Member {
         let subtask: any Subtask
         var attempt: SubtaskAttempt?
-        var mailbox: Mailbox?
+        var mailbox: Mailbox<SubtaskMessage>?
 
         /// The counters for the subtask's busy time, if it is measured.
         var counters: WorkerCounters?

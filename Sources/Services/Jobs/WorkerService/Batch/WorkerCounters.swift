@@ -1,3 +1,4 @@
+package import JobsCore
 internal import Platform
 internal import Synchronization
 
@@ -29,55 +30,27 @@ package final class WorkerCounters: Sendable {
 
     package init() {}
 
-    /// The number of input bytes read, measured by their size on disk.
-    package var inputBytes: Int64 { self.bytes.load(ordering: .relaxed) }
-    package var inputRecords: Int64 { self.records.load(ordering: .relaxed) }
-
-    /// The number of pairs that the map emitted.
-    package var mappedPairs: Int64 { self.pairs.load(ordering: .relaxed) }
-
-    /// The number of rows that went through the shuffle after combining and aggregating.
-    ///
-    /// `shuffledBytes` is their size.
-    package var shuffledRows: Int64 { self.shuffledRowCount.load(ordering: .relaxed) }
-    package var shuffledBytes: Int64 { self.shuffledByteCount.load(ordering: .relaxed) }
-
-    /// The number of keys that were reduced.
-    package var reducedKeys: Int64 { self.keys.load(ordering: .relaxed) }
-
-    /// The number of output records written.
-    package var outputRecords: Int64 { self.results.load(ordering: .relaxed) }
-
-    /// The on-disk size of the sorted runs that were spilled.
-    ///
-    /// `spilledRuns` is the number of those runs.
-    package var spilledBytes: Int64 { self.spilled.load(ordering: .relaxed) }
-    package var spilledRuns: Int64 { self.runs.load(ordering: .relaxed) }
-
-    /// The number of records that were rejected under the policies `skip` and `dead-letter`.
-    package var rejectedRecords: Int64 { self.rejected.load(ordering: .relaxed) }
-
     /// An approximate snapshot of all counters.
     package var metrics: WorkMetrics {
         let (start, isReading) = (self.stepStart.load(ordering: .relaxed), self.isReading.load(ordering: .relaxed))
         let elapsed = start == 0 ? 0 : SystemMonotonicClock().nanoseconds - start
         let pending = elapsed < Self.longStepNanoseconds ? 0 : elapsed
-        return WorkMetrics(
-            inputBytes: self.inputBytes,
-            inputRecords: self.inputRecords,
-            mappedPairs: self.mappedPairs,
-            shuffledRows: self.shuffledRows,
-            shuffledBytes: self.shuffledBytes,
-            reducedKeys: self.reducedKeys,
-            outputRecords: self.outputRecords,
-            spilledBytes: self.spilledBytes,
-            spilledRuns: self.spilledRuns,
-            rejectedRecords: self.rejectedRecords,
-            receivedRows: self.receivedRowCount.load(ordering: .relaxed),
-            receivedBytes: self.receivedByteCount.load(ordering: .relaxed),
-            mapNanoseconds: self.mapTime.load(ordering: .relaxed) + (isReading ? pending : 0),
-            reduceNanoseconds: self.reduceTime.load(ordering: .relaxed) + (isReading ? 0 : pending)
-        )
+        var metrics = WorkMetrics()
+        metrics.inputBytes = self.bytes.load(ordering: .relaxed)
+        metrics.inputRecords = self.records.load(ordering: .relaxed)
+        metrics.mappedPairs = self.pairs.load(ordering: .relaxed)
+        metrics.shuffledRows = self.shuffledRowCount.load(ordering: .relaxed)
+        metrics.shuffledBytes = self.shuffledByteCount.load(ordering: .relaxed)
+        metrics.reducedKeys = self.keys.load(ordering: .relaxed)
+        metrics.outputRecords = self.results.load(ordering: .relaxed)
+        metrics.spilledBytes = self.spilled.load(ordering: .relaxed)
+        metrics.spilledRuns = self.runs.load(ordering: .relaxed)
+        metrics.rejectedRecords = self.rejected.load(ordering: .relaxed)
+        metrics.receivedRows = self.receivedRowCount.load(ordering: .relaxed)
+        metrics.receivedBytes = self.receivedByteCount.load(ordering: .relaxed)
+        metrics.mapNanoseconds = self.mapTime.load(ordering: .relaxed) + (isReading ? pending : 0)
+        metrics.reduceNanoseconds = self.reduceTime.load(ordering: .relaxed) + (isReading ? 0 : pending)
+        return metrics
     }
 
     /// Counts input that was read from splits.
@@ -129,51 +102,5 @@ package final class WorkerCounters: Sendable {
     package func addSpilled(bytes: Int64, runs: Int64) {
         self.spilled.wrappingAdd(bytes, ordering: .relaxed)
         self.runs.wrappingAdd(runs, ordering: .relaxed)
-    }
-}
-
-/// A snapshot of ``WorkerCounters``, with the same property names.
-package struct WorkMetrics: Hashable, Sendable {
-    package var inputBytes: Int64 = 0
-    package var inputRecords: Int64 = 0
-    package var mappedPairs: Int64 = 0
-    package var shuffledRows: Int64 = 0
-    package var shuffledBytes: Int64 = 0
-    package var reducedKeys: Int64 = 0
-    package var outputRecords: Int64 = 0
-    package var spilledBytes: Int64 = 0
-    package var spilledRuns: Int64 = 0
-    package var rejectedRecords: Int64 = 0
-
-    /// The number of rows and bytes that downstream subtasks received from the shuffle.
-    package var receivedRows: Int64 = 0
-    package var receivedBytes: Int64 = 0
-
-    /// The busy time of the subtasks before and after the shuffle.
-    ///
-    /// It is measured only in worker processes.
-    package var mapNanoseconds: Int64 = 0
-    package var reduceNanoseconds: Int64 = 0
-
-    static let fields: [any WritableKeyPath<WorkMetrics, Int64> & Sendable] = [
-        \.inputBytes, \.inputRecords, \.mappedPairs, \.shuffledRows, \.shuffledBytes, \.reducedKeys, \.outputRecords,
-        \.spilledBytes, \.spilledRuns, \.rejectedRecords, \.receivedRows, \.receivedBytes, \.mapNanoseconds,
-        \.reduceNanoseconds,
-    ]
-
-    /// Returns the difference from an `earlier` snapshot.
-    func since(_ earlier: WorkMetrics) -> WorkMetrics {
-        var rest = self
-        for field in Self.fields { rest[keyPath: field] &-= earlier[keyPath: field] }
-        return rest
-    }
-
-    /// Returns the sum of the metrics of several subtasks.
-    package static func sum(of metrics: some Sequence<WorkMetrics>) -> WorkMetrics {
-        var sum = WorkMetrics()
-        for part in metrics {
-            for field in self.fields { sum[keyPath: field] &+= part[keyPath: field] }
-        }
-        return sum
     }
 }

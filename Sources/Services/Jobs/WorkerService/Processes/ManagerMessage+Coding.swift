@@ -140,14 +140,8 @@ extension JobDescription {
         writer.write(self.source)
         writer.write(self.jobName)
         writer.write(self.optionValues)
-        writer.write(self.parameters.sorted { $0.key < $1.key }) { parameter, writer in
-            writer.write(parameter.key)
-            writer.write(parameter.value)
-        }
-        writer.write(self.timeZones.sorted { $0.key < $1.key }) { zone, writer in
-            writer.write(zone.key)
-            writer.write(zone.value)
-        }
+        writer.write(named: self.parameters) { $1.write($0) }
+        writer.write(named: self.timeZones) { $1.write($0) }
         writer.write(Int64(self.parallelism))
         writer.write(self.memoryBytes)
         writer.write(self.tableBytes) { bytes, writer in writer.write(bytes) }
@@ -181,14 +175,8 @@ extension JobDescription {
         self.source = try reader.readBytes()
         self.jobName = try reader.readText()
         self.optionValues = try reader.readBytes()
-        let parameters = try reader.readArray { reader throws(MessageError) in
-            (try reader.readText(), try reader.readText())
-        }
-        self.parameters = Dictionary(parameters) { $1 }
-        let timeZones = try reader.readArray { reader throws(MessageError) in
-            (try reader.readText(), try reader.readBytes())
-        }
-        self.timeZones = Dictionary(timeZones) { $1 }
+        self.parameters = try reader.readNamed { reader throws(MessageError) in try reader.readText() }
+        self.timeZones = try reader.readNamed { reader throws(MessageError) in try reader.readBytes() }
         self.parallelism = try Self.readPositive(from: &reader)
         self.memoryBytes = Int64(try reader.readCount())
         self.tableBytes = try reader.readOptional { reader throws(MessageError) in Int64(try reader.readCount()) }

@@ -163,3 +163,11 @@ final class MessageAssembler: ChannelInboundHandler {
         context.fireChannelInactive()
     }
 }
+
+/// The state of a connection whose peer must identify itself.
+///
+/// Isolation: the transport's thread.
+final class AcceptedLink {
+    var link: MessageLink?
+    var isKnown = false
+}

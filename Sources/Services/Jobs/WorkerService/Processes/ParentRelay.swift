@@ -43,14 +43,6 @@ package final class ParentListener: Sendable {
         let isOpen = Mutex(true)
     }
 
-    /// The state of one connection.
-    ///
-    /// Isolation: the transport's thread.
-    private final class Connection {
-        var link: MessageLink?
-        var isKnown = false
-    }
-
     package init(token: JobToken, serve: @escaping Serve) throws(EnvironmentError) {
         let transport = Transport()
         do throws(EnvironmentError) {
@@ -69,7 +61,7 @@ package final class ParentListener: Sendable {
     }
 
     private static func makeInput(_ token: JobToken, _ gate: Gate, _ serve: @escaping Serve) -> MessageAssembler {
-        let connection = Connection()
+        let connection = AcceptedLink()
         let take = { (message: [UInt8]) throws in
             guard connection.isKnown, let link = connection.link else {
                 guard JobToken(String(decoding: message, as: UTF8.self)) == token else { throw ExchangeError.otherJob }

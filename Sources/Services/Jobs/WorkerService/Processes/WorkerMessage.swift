@@ -131,11 +131,6 @@ package enum WorkerMessage: Hashable, Sendable {
 package struct SubtaskMetrics: Hashable, Sendable {
     package let attempt: SubtaskAttempt
     package let metrics: WorkMetrics
-
-    package init(attempt: SubtaskAttempt, metrics: WorkMetrics) {
-        self.attempt = attempt
-        self.metrics = metrics
-    }
 }
 
 /// The wire form of a ``SubtaskOutput``.

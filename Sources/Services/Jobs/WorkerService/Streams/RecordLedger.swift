@@ -3,24 +3,6 @@ package import JobsCore
 internal import Locks
 internal import WireFormat
 
-/// The record counts of one subtask of a source or stage since the run started.
-package struct SubtaskCounts: Hashable, Sendable {
-    package var records = RecordCounts()
-
-    /// The number of late records that arrived on each input port of a stage.
-    package var lateByPort: [Int64] = []
-
-    /// The first splits of a source that delivered records after they had been idle.
-    package var resumedSplits: [String] = []
-
-    /// The largest jump in a source's event time, and a description of it.
-    package var jumpMilliseconds: Int64 = 0
-    package var jump = ""
-
-    /// The maximum number of resumed splits that are named for a source.
-    package static let resumedSplitLimit = 4
-}
-
 /// The record counts of all subtasks of a stream, both at present and at their latest checkpoint barriers.
 ///
 /// Isolation: any thread.
@@ -111,6 +93,7 @@ extension SubtaskCounts {
     }
 
     fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.init()
         for (_, path) in RecordCounts.fields { self.records[keyPath: path] = try reader.read() }
         self.lateByPort = try reader.readArray { reader throws(MessageError) in try reader.read(Int64.self) }
         self.resumedSplits = try reader.readArray { reader throws(MessageError) in try reader.readText() }

@@ -1,6 +1,7 @@
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
+internal import JobsCore
 internal import Platform
 
 /// The part of a source subtask that reads one source of the graph, with its own format, event time and watermark.

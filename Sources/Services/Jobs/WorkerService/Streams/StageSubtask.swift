@@ -3,6 +3,12 @@ internal import Locks
 internal import MemoryShare
 internal import Platform
 
+/// The end of a checkpoint for which a subtask has taken a snapshot.
+struct CheckpointOutcome: Sendable {
+    let checkpoint: Int64
+    let isStored: Bool
+}
+
 /// A subtask of a stage downstream of the source.
 ///
 /// It passes the input from its channels to the stage, writes the results to sinks, and snapshots the state at
@@ -14,7 +20,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     private var stage: Stage
     private let next: (any KeyedOutput)?
     private var input: AlignedInput
-    private let outcomes: CheckpointOutcomes
+    private let outcomes: Mailbox<CheckpointOutcome>
     private var outlets: SinkWriters
     private let report: any StreamReport
     private let counters: StreamCounters
@@ -50,7 +56,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         inbox: StreamInbox,
         ports: PortClock? = nil,
         followsStage: Bool = false,
-        outcomes: CheckpointOutcomes,
+        outcomes: Mailbox<CheckpointOutcome>,
         outlets: SinkWriters,
         lastNumber: Int64,
         wiring: StreamWiring

@@ -1,5 +1,6 @@
 package import CoreTypes
 package import Engine
+package import JobsCore
 internal import Locks
 
 /// Counters of the work that a stream's subtasks have done so far, for display.
@@ -82,18 +83,7 @@ package final class StreamCounters: Sendable {
     /// The work metrics of each operator, summed over its subtasks.
     ///
     /// The source comes first.
-    package var operators: [OperatorWork] {
-        self.subtasks.map { subtasks in
-            var sum = OperatorWork()
-            for subtask in subtasks {
-                sum.records += subtask.records
-                sum.bytes += subtask.bytes
-                sum.busyNanoseconds += subtask.busyNanoseconds
-            }
-            sum.watermark = subtasks.map(\.watermark).min() ?? WatermarkTracker.none
-            return sum
-        }
-    }
+    package var operators: [OperatorWork] { self.subtasks.map(OperatorWork.init(sumOf:)) }
 
     /// The work metrics, indexed by operator and then by subtask.
     package var subtasks: [[OperatorWork]] {
@@ -175,15 +165,6 @@ package final class StreamCounters: Sendable {
     package var spilledRuns: Int64 { self.spillCount.load(ordering: .relaxed) }
     package var spilledBytes: Int64 { self.spillBytes.load(ordering: .relaxed) }
 
-    /// The number of source subtasks that are blocked by the next stage, and the number of downstream subtasks that are
-    /// blocked by a sink.
-    package var blockedCounts: (sources: Int, writers: Int) {
-        self.blocked.withLock { blocked in
-            let sources = blocked.count { $0.stage == .source }
-            return (sources, blocked.count - sources)
-        }
-    }
-
     /// Returns, for each operator, the number of subtasks that are blocked by the next stage or a sink.
     ///
     /// The source comes first.
@@ -215,9 +196,7 @@ package final class StreamCounters: Sendable {
     ///
     /// The slowest split determines the result.
     package func advance(ofSplits splitCount: Int) -> SplitAdvance {
-        let advances = self.perSubtask.withLock { $0.reduce(SplitAdvances()) { $0 + $1.source.advances } }
-        if advances.replyCount < splitCount { return .unanswered }
-        return advances.caughtUpCount < splitCount ? .reading : .caughtUp
+        self.perSubtask.withLock { $0.reduce(SplitAdvances()) { $0 + $1.source.advances } }.slowest(of: splitCount)
     }
 
     func addInput(records: Int, bytes: Int64, pairs: Int, rejected: Int) {

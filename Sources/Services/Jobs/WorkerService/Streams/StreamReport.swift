@@ -235,13 +235,16 @@ package struct AssignedSplit: Hashable, Sendable {
     package let latest: Int64
 
     /// The timestamp of the record before `position`, if the source provided one.
-    package let recordTime: Int64?
+    package private(set) var recordTime: Int64?
     /// The number of positions, starting at `position`, that hold no record.
     package var gap: Int64 = 0
 
     /// The file split to read, or nil for a split of a message stream.
     package let split: Split?
 
+}
+
+extension AssignedSplit {
     package init(_ found: FoundSplit, position: Int64, latest: Int64, recordTime: Int64? = nil) {
         self.init(
             part: found.part,
@@ -253,25 +256,5 @@ package struct AssignedSplit: Hashable, Sendable {
             recordTime: recordTime,
             split: found.split
         )
-    }
-
-    init(
-        part: Int,
-        sourceName: String,
-        name: String,
-        localName: String,
-        position: Int64,
-        latest: Int64,
-        recordTime: Int64? = nil,
-        split: Split?
-    ) {
-        self.part = part
-        self.sourceName = sourceName
-        self.name = name
-        self.localName = localName
-        self.position = position
-        self.latest = latest
-        self.recordTime = recordTime
-        self.split = split
     }
 }

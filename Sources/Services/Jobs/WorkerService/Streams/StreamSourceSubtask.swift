@@ -16,28 +16,6 @@ protocol StreamSubtask: AnyObject {
     func cancel()
 }
 
-/// A FIFO queue of messages for one source subtask.
-final class StreamMailbox: Sendable {
-    private let messages = Mutex<[StreamMessageToSource]>([])
-    private let wakeup: Wakeup
-
-    init(wakeup: Wakeup) {
-        self.wakeup = wakeup
-    }
-
-    func post(_ message: StreamMessageToSource) {
-        self.messages.withLock { $0.append(message) }
-        self.wakeup.signal()
-    }
-
-    func take() -> [StreamMessageToSource] {
-        self.messages.withLock { messages in
-            defer { messages = [] }
-            return messages
-        }
-    }
-}
-
 /// A subtask that reads splits, applies the map to their records and sends the aggregated results downstream.
 ///
 /// Isolation: one worker thread.
@@ -53,8 +31,7 @@ final class StreamSourceSubtask: StreamSubtask {
 
     /// The interval, in polls, at which each source in turn is polled first, however far ahead it is in event time.
     private static let turnLimit = 16
-    private let mailbox: StreamMailbox
-    private let wakeup: Wakeup
+    private let mailbox: Mailbox<StreamMessageToSource>
     private let report: any StreamReport
     private let counters: StreamCounters
     private let unaligned: UnalignedBarrier
@@ -119,7 +96,7 @@ final class StreamSourceSubtask: StreamSubtask {
         index: Int,
         feeds: [SourceFeed],
         wiring: StreamWiring,
-        mailbox: StreamMailbox,
+        mailbox: Mailbox<StreamMessageToSource>,
         outlets: SinkWriters,
         lastNumber: Int64
     ) {
@@ -128,7 +105,6 @@ final class StreamSourceSubtask: StreamSubtask {
         self.feeds = feeds
         self.sources = feeds.map { _ in SourceProgress() }
         self.mailbox = mailbox
-        self.wakeup = wiring.wakeup
         self.report = wiring.report
         self.counters = wiring.counters
         self.coverage = wiring.counters.coverage.isEnabled ? wiring.counters.coverage : nil

@@ -1,9 +1,7 @@
-internal import Platform
 internal import Synchronization
 
 /// The shared objects and settings that every subtask of a stream uses.
 struct StreamWiring {
-    let wakeup: Wakeup
     let report: any StreamReport
     let counters: StreamCounters
 

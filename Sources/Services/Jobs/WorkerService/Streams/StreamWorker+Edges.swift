@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import JobsCore
 internal import MemoryShare
 internal import ObjectStorage
 internal import Platform

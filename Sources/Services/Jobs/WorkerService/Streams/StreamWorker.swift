@@ -2,6 +2,7 @@ package import ConnectorKit
 package import Engine
 package import Environment
 internal import JobPlan
+package import JobsCore
 internal import Platform
 internal import Storage
 
@@ -112,7 +113,7 @@ package final class StreamWorker: StreamExecution {
     private let report: any StreamReport
     let begin: StreamStart
     private let threads: SubtaskThreads
-    private let mailboxes: [StreamMailbox]
+    private let mailboxes: [Mailbox<StreamMessageToSource>]
 
     /// The indices of this process's subtasks in each stage.
     ///
@@ -121,7 +122,7 @@ package final class StreamWorker: StreamExecution {
     let channels: StreamChannels
 
     /// The checkpoint outcomes, indexed by stage (excluding the source stage) and then by thread.
-    private let outcomes: [[CheckpointOutcomes]]
+    private let outcomes: [[Mailbox<CheckpointOutcome>]]
     let board: SourceBoard
     private let unaligned = UnalignedBarrier()
 
@@ -147,8 +148,8 @@ package final class StreamWorker: StreamExecution {
         self.report = report
         self.threads = threads
         self.board = SourceBoard(driftLimit: stream.driftLimit, subtaskCount: stream.parallelism)
-        self.mailboxes = wakeups.map { StreamMailbox(wakeup: $0) }
-        self.outcomes = (0..<stream.stageCount).map { _ in wakeups.map { CheckpointOutcomes(wakeup: $0) } }
+        self.mailboxes = wakeups.map { Mailbox(wakeup: $0) }
+        self.outcomes = (0..<stream.stageCount).map { _ in wakeups.map { Mailbox<CheckpointOutcome>(wakeup: $0) } }
         self.subtasks = share.subtasks
         let inputs = (0..<stream.stageCount).map { stream.graph.inputs(of: .stage($0)) }
         self.channels = StreamChannels(inputs: inputs, share: share, wakeups: wakeups)
@@ -161,7 +162,7 @@ package final class StreamWorker: StreamExecution {
 
     func wakeup(_ subtask: Int) -> Wakeup { self.threads.wakeups[subtask - self.subtasks.lowerBound] }
 
-    private func outcomes(_ stage: Int, _ subtask: Int) -> CheckpointOutcomes {
+    private func outcomes(_ stage: Int, _ subtask: Int) -> Mailbox<CheckpointOutcome> {
         self.outcomes[stage][subtask - self.subtasks.lowerBound]
     }
 
@@ -244,9 +245,8 @@ package final class StreamWorker: StreamExecution {
         StreamSubtaskID(self.stream.subtaskStage(stage), index)
     }
 
-    private func wiring(_ subtask: Int) -> StreamWiring {
+    private var wiring: StreamWiring {
         StreamWiring(
-            wakeup: self.wakeup(subtask),
             report: self.report,
             counters: self.counters,
             earlyMilliseconds: self.stream.earlyMilliseconds,
@@ -280,7 +280,7 @@ package final class StreamWorker: StreamExecution {
         return StreamSourceSubtask(
             index: index,
             feeds: feeds,
-            wiring: self.wiring(index),
+            wiring: self.wiring,
             mailbox: self.mailboxes[index - self.subtasks.lowerBound],
             outlets: outlets,
             lastNumber: self.begin.lastNumber
@@ -376,7 +376,7 @@ package final class StreamWorker: StreamExecution {
             outcomes: self.outcomes(number, index),
             outlets: outlets,
             lastNumber: self.begin.lastNumber,
-            wiring: self.wiring(index)
+            wiring: self.wiring
         )
     }
 

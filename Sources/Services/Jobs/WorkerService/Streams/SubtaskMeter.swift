@@ -1,18 +1,6 @@
 internal import Engine
+internal import JobsCore
 internal import Synchronization
-
-/// The work that a subtask has done since it started, or the total for all subtasks of an operator.
-package struct OperatorWork: Hashable, Sendable {
-    /// The number of input items, which are either records or per-key aggregates that were precomputed upstream.
-    package var records: Int64 = 0
-    package var bytes: Int64 = 0
-
-    /// The busy time in nanoseconds, which excludes waiting for input, the next subtask or a sink.
-    package var busyNanoseconds: Int64 = 0
-
-    /// The current watermark, or ``WatermarkTracker/none`` if there is none.
-    package var watermark = WatermarkTracker.none
-}
 
 /// The counters of one subtask.
 ///

@@ -55,7 +55,7 @@ extension StreamJob {
             let sink = self.endpoints.sinks.first(where: {
                 $0.sink.capabilities.writesFiles && self.hasRecords(withEventTimeIn: $0.name)
             }),
-            !self.state.withLock({ exchange(&$0.hasReportedUnevenFiles, with: true) })
+            self.warnings.isFirst(.unevenFiles)
         else { return }
         self.options.warn(
             "some files in \(sink.sink.summary) are \((newest - unreadTime) / 1_000) s ahead of a backlog that is still being "
@@ -75,7 +75,7 @@ extension StreamJob {
         guard self.options.usesEventTime, self.endpoints.sources.parts[split.part].source.capabilities.log != nil,
             let source = self.stream.graph.sources.firstIndex(where: { $0.parts.contains(split.part) }),
             self.watermarkDelay(of: source) ?? .max < Self.discoveryDelay,
-            !self.state.withLock({ exchange(&$0.hasReportedNewPartition, with: true) })
+            self.warnings.isFirst(.newPartition)
         else { return }
         self.options.warn(
             "the first records of the new partition \(split.localName) may be late, because it takes up to a second to "

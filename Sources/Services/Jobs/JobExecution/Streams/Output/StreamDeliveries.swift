@@ -226,7 +226,7 @@ struct StreamDeliveries {
             newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
             // An existing marker may be about to expire, so postpone the first renewal only if there is no marker yet.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
-            let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
+            let tokens = manifest?.tokens(of: delivery.sink) ?? []
             let sink = DeliveryRecovery.Sink.marked(marker, partial: delivery.partialCheckpoint)
             switch try self.job.options.recovery(from: number, hasOutput: !tokens.isEmpty, sink, recorded: recorded) {
             case .nothing, .abandon, .refuse: break
@@ -247,7 +247,7 @@ struct StreamDeliveries {
         var newest: Int64 = 0
         for delivery in self.deliveries {
             guard let divided = delivery.divided else { continue }
-            let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
+            let tokens = manifest?.tokens(of: delivery.sink) ?? []
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in
                 try divided.newestMarker(besides: tokens)
             }

@@ -49,7 +49,7 @@ package final class ProgramListener: Sendable {
     }
 
     private func makeInput() -> MessageAssembler {
-        let connection = Connection()
+        let connection = AcceptedLink()
         return MessageAssembler(
             isFirstLimited: true,
             MessageAssembler.Receiver(
@@ -61,15 +61,7 @@ package final class ProgramListener: Sendable {
         )
     }
 
-    /// The state of one connection.
-    ///
-    /// Isolation: the transport's thread.
-    private final class Connection {
-        var link: MessageLink?
-        var isKnown = false
-    }
-
-    private func take(_ event: ProgramEvent, from connection: Connection) throws {
+    private func take(_ event: ProgramEvent, from connection: AcceptedLink) throws {
         guard !connection.isKnown else {
             self.receive(event) { self.send($0) }
             if case .ended = event { connection.link?.close() }

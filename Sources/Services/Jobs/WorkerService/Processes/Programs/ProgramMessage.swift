@@ -276,10 +276,7 @@ extension ProgramDescription {
     fileprivate func write(to writer: inout MessageWriter) {
         writer.write(self.sourceName)
         writer.write(self.source)
-        writer.write(self.parameters.sorted { $0.key < $1.key }) { parameter, writer in
-            writer.write(parameter.key)
-            writer.write(parameter.value)
-        }
+        writer.write(named: self.parameters) { $1.write($0) }
         self.settings.write(to: &writer)
         writer.write(Int64(self.machineCount))
         writer.write(self.savepoint)
@@ -291,10 +288,7 @@ extension ProgramDescription {
         self.init()
         self.sourceName = try reader.readText()
         self.source = try reader.readBytes()
-        let parameters = try reader.readArray { reader throws(MessageError) in
-            (try reader.readText(), try reader.readText())
-        }
-        self.parameters = Dictionary(parameters) { $1 }
+        self.parameters = try reader.readNamed { reader throws(MessageError) in try reader.readText() }
         self.settings = try RunSettings(from: &reader)
         self.machineCount = try reader.readCount(limit: Self.machinesLimit)
         self.savepoint = try reader.readText()

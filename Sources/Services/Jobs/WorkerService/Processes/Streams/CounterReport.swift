@@ -1,5 +1,6 @@
 internal import Counters
 internal import Engine
+internal import JobsCore
 internal import Locks
 internal import WireFormat
 

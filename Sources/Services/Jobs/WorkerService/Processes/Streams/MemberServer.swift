@@ -57,15 +57,9 @@ final class MemberServer: Sendable {
         let endpoints: StreamEndpoints
         let directory: String?
         let send: @Sendable (StreamWorkerCommand) -> Void
-        private var writers: [Int: any StreamWriter] = [:]
-        private var file: (any DiskFile)?
-        private let block = OutputBlock()
-
-        init(endpoints: StreamEndpoints, directory: String?, send: @escaping @Sendable (StreamWorkerCommand) -> Void) {
-            self.endpoints = endpoints
-            self.directory = directory
-            self.send = send
-        }
+        var writers: [Int: any StreamWriter] = [:]
+        var file: (any DiskFile)?
+        let block = OutputBlock()
 
         mutating func reply(_ request: StreamWorkerRequest) throws(ConnectorError) -> StreamWorkerReply {
             switch request {

@@ -110,10 +110,7 @@ extension StreamOpening {
             writer.write(state.isContinued)
         }
         writer.write(self.watermark)
-        writer.write(self.stageWatermarks.sorted { $0.key < $1.key }) { stage, writer in
-            writer.write(stage.key)
-            writer.write(stage.value)
-        }
+        writer.write(named: self.stageWatermarks) { $1.write($0) }
         writer.write(self.lastNumber)
         writer.write(self.sinks) { sink, writer in
             writer.write(sink.sink.rawValue)
@@ -139,10 +136,7 @@ extension StreamOpening {
             )
         }
         self.watermark = try reader.read()
-        let stages = try reader.readArray { reader throws(MessageError) in
-            (try reader.readText(), try reader.read(Int64.self))
-        }
-        self.stageWatermarks = Dictionary(stages) { $1 }
+        self.stageWatermarks = try reader.readNamed { reader throws(MessageError) in try reader.read(Int64.self) }
         self.lastNumber = try reader.read()
         self.sinks = try reader.readArray { reader throws(MessageError) in
             Sink(try WrittenOutput.Sink(from: &reader), form: try reader.readFlag() ? .messages : .lines)
@@ -177,10 +171,7 @@ extension StreamMessageToSource {
             writer.write(fires)
         case .release(let positions):
             writer.write(Tag.release.rawValue)
-            writer.write(positions.sorted { $0.key < $1.key }) { entry, writer in
-                writer.write(entry.key)
-                writer.write(entry.value)
-            }
+            writer.write(named: positions) { $1.write($0) }
         case .forget(let names):
             writer.write(Tag.forget.rawValue)
             writer.write(names) { name, writer in writer.write(name) }
@@ -196,10 +187,7 @@ extension StreamMessageToSource {
         case .completed: self = .completed(try reader.read())
         case .stop: self = .stop(fires: try reader.readFlag())
         case .release:
-            let positions = try reader.readArray { reader throws(MessageError) in
-                (try reader.readText(), try reader.read(Int64.self))
-            }
-            self = .release(Dictionary(positions) { $1 })
+            self = .release(try reader.readNamed { reader throws(MessageError) in try reader.read(Int64.self) })
         case .forget: self = .forget(try reader.readArray { reader throws(MessageError) in try reader.readText() })
         case nil: throw .invalid("the kind of message to a source", offset: reader.position)
         }

@@ -40,13 +40,6 @@ package struct StreamOpening: Hashable, Sendable {
         package var directory: String
         package var lost: [String]
         package var isContinued: Bool
-
-        package init(manifest: [UInt8], directory: String, lost: [String], isContinued: Bool) {
-            self.manifest = manifest
-            self.directory = directory
-            self.lost = lost
-            self.isContinued = isContinued
-        }
     }
 
     package struct Sink: Hashable, Sendable {
@@ -84,13 +77,6 @@ package struct StateRequest: Hashable, Sendable {
 
     /// The index of the piece in the subtask's snapshot for that checkpoint.
     package var piece: Int
-
-    package init(number: UInt64, checkpoint: Int64, subtask: StreamSubtaskID, piece: Int) {
-        self.number = number
-        self.checkpoint = checkpoint
-        self.subtask = subtask
-        self.piece = piece
-    }
 }
 
 /// A request from a worker to its stream's manager, which has the manifests and commits the output.

@@ -310,6 +310,13 @@ extension SentRecords {
 }
 
 extension MessageWriter {
+    mutating func write<Value>(named values: [String: Value], _ write: (Value, inout MessageWriter) -> Void) {
+        self.write(values.sorted { $0.key < $1.key }) { entry, writer in
+            writer.write(entry.key)
+            write(entry.value, &writer)
+        }
+    }
+
     /// Writes one bit for each value that follows, which earlier releases read as an optional time if there is no gap.
     mutating func write(recordTime: Int64?, gap: Int64) {
         self.write(UInt8((recordTime == nil ? 0 : 1) | (gap == 0 ? 0 : 2)))
@@ -319,6 +326,12 @@ extension MessageWriter {
 }
 
 extension MessageReader {
+    mutating func readNamed<Value>(
+        _ read: (inout Self) throws(MessageError) -> Value
+    ) throws(MessageError) -> [String: Value] {
+        Dictionary(try self.readArray { reader throws(MessageError) in try (reader.readText(), read(&reader)) }) { $1 }
+    }
+
     mutating func readRecordTimeAndGap() throws(MessageError) -> (recordTime: Int64?, gap: Int64) {
         let flags = try self.read(UInt8.self)
         let time = flags & 1 == 0 ? nil : try self.read(Int64.self)

@@ -1,4 +1,5 @@
 internal import Engine
+internal import JobsCore
 internal import Platform
 
 /// The destination for elements sent to one subtask of the next stage.

@@ -1,24 +1,53 @@
 internal import CoreTypes
-internal import Engine
-internal import FluentSyntax
-internal import JobPlan
-internal import JobsCore
-internal import WorkerService
+package import FluentSyntax
+package import JobPlan
+
+/// The counts and the sample of the records on an edge, as the engine collects them.
+package protocol SampledFlow {
+    var received: Int64 { get }
+    var passed: Int64 { get }
+    var examined: Int64 { get }
+    var seenFields: UInt64 { get }
+    var exampleFields: String { get }
+    var droppingSteps: UInt64 { get }
+    var siblings: [Self] { get }
+
+    init()
+
+    /// Returns the end of a message that suggests the intended names, or an empty string if no example is similar.
+    static func suggestion(for missing: [String], examples: String) -> String
+}
 
 /// A diagnosis of why records do not reach a stream's output, based on the counters of its operators.
-struct FlowDiagnosis {
-    let graph: StreamGraph
-    let source: SourceFile
-    let external: (any StreamExtension)?
+package struct FlowDiagnosis<Flow: SampledFlow> {
+    package typealias Findings = (takenCount: Int64, nilKeyCount: Int64, steps: Flow)
+
+    private let graph: StreamGraph
+    private let source: SourceFile
+
+    /// Returns the fields that an external source declares.
+    private let expectedFields: (_ source: Int) -> [String]
 
     /// The counters and samples collected for the source, followed by those for each stage.
-    let findings: [OperatorFindings]
-    let rejectedCount: Int64
+    private let findings: [Findings]
+    private let rejectedCount: Int64
 
     /// Whether all sources end, so that an input without records is empty rather than quiet.
-    let isBounded: Bool
+    private let isBounded: Bool
 
-    private typealias Input = (edge: StreamGraph.Edge, flow: StepFlow)
+    package init(
+        graph: StreamGraph,
+        source: SourceFile,
+        expectedFields: @escaping (_ source: Int) -> [String],
+        findings: [Findings],
+        rejectedCount: Int64,
+        isBounded: Bool
+    ) {
+        (self.graph, self.source, self.expectedFields) = (graph, source, expectedFields)
+        (self.findings, self.rejectedCount, self.isBounded) = (findings, rejectedCount, isBounded)
+    }
+
+    private typealias Input = (edge: StreamGraph.Edge, flow: Flow)
 
     private enum Absence {
         case harmless
@@ -30,7 +59,7 @@ struct FlowDiagnosis {
     }
 
     /// The maximum number of fields that a message names.
-    private static let fieldLimit = 5
+    private static var fieldLimit: Int { 5 }
 
     /// The probe on the first edge of each operator, in the same order as ``findings``.
     private var probes: [StepProbe?] {
@@ -40,7 +69,7 @@ struct FlowDiagnosis {
     }
 
     /// A description of the first operator that has received records but emitted none since the stream started.
-    var droppingOperator: String? {
+    package var droppingOperator: String? {
         if self.rejectedCount > 0, self.graph.sources.count == 1, let first = self.findings.first?.steps,
             first.passed == 0,
             self.rejectedCount >= first.received
@@ -62,7 +91,7 @@ struct FlowDiagnosis {
         return nil
     }
 
-    private func text(of probe: StepProbe, dropping flow: StepFlow) -> String? {
+    private func text(of probe: StepProbe, dropping flow: Flow) -> String? {
         let all = flow.received == 1 ? "the only record" : "all \(Self.records(flow.received))"
         let traced = probe.steps.indices.filter { flow.droppingSteps & 1 << $0 != 0 }.map { probe.steps[$0] }
         let suspects = (traced.isEmpty ? probe.steps.filter(\.drops) : traced).map {
@@ -76,8 +105,8 @@ struct FlowDiagnosis {
     }
 
     /// A warning about the fields that the program reads but that are missing from every sampled record.
-    var missingFields: HealthWarning? {
-        var inputs = self.graph.edges.map { Input($0, StepFlow()) }
+    package var missingFields: HealthWarning? {
+        var inputs = self.graph.edges.map { Input($0, Flow()) }
         var sampled: [Int] = []
         for (index, found) in self.findings.enumerated() {
             for (edge, flow) in zip(self.edges(ofOperator: index), [found.steps] + found.steps.siblings) {
@@ -99,8 +128,7 @@ struct FlowDiagnosis {
     }
 
     /// Rates the absence of a field from the sampled records of an edge.
-    private func absence(of name: String, on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> Absence
-    {
+    private func absence(of name: String, on edge: StreamGraph.Edge, _ flow: Flow, among inputs: [Input]) -> Absence {
         guard let probe = edge.probe else { return .fault }
         let uses = probe.uses
         let hasAlternative = uses.alternatives[name, default: []].contains { Self.hasSeen($0, probe, flow) == true }
@@ -110,7 +138,7 @@ struct FlowDiagnosis {
             let unread = flow.exampleFields.split(separator: ", ").filter { example in
                 !probe.fields.contains { $0.name == example }
             }
-            return MissingField.suggestion(for: [name], examples: unread.joined(separator: ", ")).isEmpty
+            return Flow.suggestion(for: [name], examples: unread.joined(separator: ", ")).isEmpty
                 ? .harmless : .misspelt
         }
         guard probe.sharedFields.contains(name), flow.passed == 0 || !uses.keys.contains(name) else { return .fault }
@@ -129,18 +157,18 @@ struct FlowDiagnosis {
     }
 
     /// Returns whether a sampled record has a field, or nil if the sample cannot tell.
-    private static func hasSeen(_ name: String, _ probe: StepProbe?, _ flow: StepFlow) -> Bool? {
+    private static func hasSeen(_ name: String, _ probe: StepProbe?, _ flow: Flow) -> Bool? {
         guard let index = probe?.fields.firstIndex(where: { $0.name == name }) else { return nil }
         if flow.seenFields & 1 << index != 0 { return true }
         return flow.examined > 0 ? false : nil
     }
 
-    private func missingFields(on edge: StreamGraph.Edge, _ flow: StepFlow, among inputs: [Input]) -> HealthWarning? {
+    private func missingFields(on edge: StreamGraph.Edge, _ flow: Flow, among inputs: [Input]) -> HealthWarning? {
         var fields = edge.probe?.fields.map(\.name) ?? []
         var records = flow.examined < flow.received ? " in a sample of \(Quantity.exact(flow.examined))" : ""
         var introduction = "the first record has"
         if edge.isExternal, case .source(let source) = edge.producer {
-            fields = self.external?.expectedFields(of: source) ?? []
+            fields = self.expectedFields(source)
             (records, introduction) = (" of \(self.graph.sources[source].name)", "the undeclared fields include")
         }
         let unseen = fields.indices.prefix(StepProbe.fieldLimit).filter { flow.seenFields & 1 << $0 == 0 }
@@ -160,7 +188,7 @@ struct FlowDiagnosis {
         }
         let text =
             "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
-            + MissingField.suggestion(for: absent, examples: flow.exampleFields)
+            + Flow.suggestion(for: absent, examples: flow.exampleFields)
         let severity = edge.isExternal ? Self.severity(ofAbsent: absent, undeclared: flow.exampleFields) : .problem
         return HealthWarning(.mismatch, rated[.fault] == nil ? .note : severity, text)
     }
@@ -170,12 +198,12 @@ struct FlowDiagnosis {
         guard !undeclared.isEmpty else { return .note }
         let names = undeclared.lowercased().split(separator: ", ").map { String($0) }
         let isAbbreviated = columns.contains { column in names.contains { $0.hasPrefix(column.lowercased()) } }
-        return isAbbreviated || !MissingField.suggestion(for: columns, examples: undeclared).isEmpty
+        return isAbbreviated || !Flow.suggestion(for: columns, examples: undeclared).isEmpty
             ? .problem : .warning
     }
 
     /// A description of the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
-    var nilKeys: String? {
+    package var nilKeys: String? {
         let texts = zip(self.graph.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
             guard found.nilKeyCount > 0, let name = Self.name(of: stage.keyed?.operation) else { return nil }
             let isJoin = if case .join = stage.keyed?.operation { true } else { false }

@@ -1,8 +1,6 @@
-import JobsCore
 import Testing
-import WorkerService
 
-@testable import JobExecution
+@testable import JobsCore
 
 struct StageMeterTests {
     private static let stages = [

@@ -1,12 +1,29 @@
 internal import CoreTypes
-internal import Engine
-internal import JobPlan
-internal import JobsCore
-internal import WorkerService
+package import JobPlan
+
+/// The record counts of one subtask of a source or stage since the run started.
+package struct SubtaskCounts: Hashable, Sendable {
+    package var records = RecordCounts()
+
+    /// The number of late records that arrived on each input port of a stage.
+    package var lateByPort: [Int64] = []
+
+    /// The first splits of a source that delivered records after they had been idle.
+    package var resumedSplits: [String] = []
+
+    /// The largest jump in a source's event time, and a description of it.
+    package var jumpMilliseconds: Int64 = 0
+    package var jump = ""
+
+    /// The maximum number of resumed splits that are named for a source.
+    package static let resumedSplitLimit = 4
+
+    package init() {}
+}
 
 /// The record counts of a stream's sources and stages, summed over its subtasks and its earlier runs.
-struct StreamTotals {
-    typealias Table = [String: [String: UInt64]]
+package struct StreamTotals {
+    package typealias Table = [String: [String: UInt64]]
 
     private struct Total {
         var records = RecordCounts()
@@ -18,7 +35,6 @@ struct StreamTotals {
     }
 
     private let graph: StreamGraph
-    private let isDataflow: Bool
 
     /// The totals of the sources, followed by those of the stages.
     private var totals: [Total] = []
@@ -26,13 +42,12 @@ struct StreamTotals {
     /// The character that separates the parts of a name in a ``Table``.
     private static let separator: Character = "\u{1F}"
 
-    init(_ stream: CompiledStream, restored: Table, _ subtasks: [RecordLedger.Key: SubtaskCounts]) {
-        let graph = stream.graph
-        (self.graph, self.isDataflow) = (graph, stream.isDataflow)
+    /// Sums the counts of subtasks, each of which has the index of its source or stage in ``vertices``.
+    package init(_ graph: StreamGraph, restored: Table, _ subtasks: [(vertex: Int, counts: SubtaskCounts)]) {
+        self.graph = graph
         self.totals = self.identifiers.map { Self.total(restored[$0] ?? [:]) }
-        for (key, counts) in subtasks {
-            let stage = key.subtask.position(in: stream) - 1
-            let index = stage < 0 ? key.source : graph.sources.count + stage
+        for (index, counts) in subtasks {
+            let stage = index - graph.sources.count
             guard self.totals.indices.contains(index) else { continue }
             self.totals[index].records.add(counts.records)
             self.totals[index].resumedSplits.formUnion(counts.resumedSplits)
@@ -46,7 +61,7 @@ struct StreamTotals {
         }
     }
 
-    var vertices: [StreamVertex] {
+    package var vertices: [StreamVertex] {
         let sourceCount = self.graph.sources.count
         return (self.graph.sources.map(\.name) + self.graph.stages.map(\.name)).enumerated().map { index, name in
             let inputs = self.graph.inputs(of: .stage(index - sourceCount)).map { edge in
@@ -66,7 +81,7 @@ struct StreamTotals {
     }
 
     /// The totals in the form that a checkpoint stores.
-    var table: Table {
+    package var table: Table {
         let rows = self.totals.map { total in
             var entries = RecordCounts.fields.map { ([$0.name], total.records[keyPath: $0.path]) }
             entries += total.late.map { (["late-from"] + $0.key, $0.value) }
@@ -93,13 +108,9 @@ struct StreamTotals {
     // MARK: Late records
 
     /// Describes the sources of the late records and the possible remedies, or returns nil if no record was late.
-    func lateCause(_ connectors: StreamSources) -> String? {
+    package func lateCause(title: (_ source: String) -> String) -> String? {
         let late = self.totals.reduce(into: [[String]: Int64]()) { $0.merge($1.late, uniquingKeysWith: &+) }
         guard !late.isEmpty else { return nil }
-        func title(_ name: String) -> String {
-            // The source of a chain has no name in the program.
-            self.isDataflow ? name : connectors.parts.map { StreamSources([$0]).summary }.joined(separator: " or ")
-        }
         let shares = late.map { ($0.value, $0.key.map(title).joined(separator: " or ")) }.sorted(by: >)
         var parts = [shares.map { count, title in "\(Quantity.exact(count)) from \(title)" }.joined(separator: ", ")]
         let names = Set(late.keys.joined())

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import JobExecution
+@testable import JobsCore
 
 @Suite struct SubtaskLoadsTests {
     @Test func `the load of each subtask is that of the last period`() {

@@ -1,7 +1,7 @@
 /// A state machine that keeps the lag of an idle side of a join whose sides share one watermark.
 ///
-/// As in ``PortClock``, an idle side advances by the same amount as the side that is ahead, instead of jumping to it.
-struct JoinLag {
+/// As in `PortClock`, an idle side advances by the same amount as the side that is ahead, instead of jumping to it.
+package struct JoinLag {
     private struct Side {
         var newest: Int64?
         var changedAt: Int64?
@@ -14,13 +14,13 @@ struct JoinLag {
     private let restored: Int64
     private var sides = [Side(), Side()]
 
-    init(idleAfter: Int64, restored: Int64) {
+    package init(idleAfter: Int64, restored: Int64) {
         self.idleAfter = idleAfter
         self.restored = restored
     }
 
     /// Returns the event time that the join must not pass, given the newest time of each side in all subtasks.
-    mutating func ceiling(newest: [Int64?], now: Int64) -> Int64 {
+    package mutating func ceiling(newest: [Int64?], now: Int64) -> Int64 {
         let before = self.sides.compactMap(\.newest).max()
         let hadTimes = self.sides.allSatisfy { $0.newest != nil }
         var ceiling = Int64.max

@@ -1,7 +1,7 @@
 /// The rates and load of a stream over the last few seconds, computed from samples of its counters.
 ///
 /// It performs no I/O, and all of its times are in milliseconds on a monotonic clock.
-struct StreamMonitor {
+package struct StreamMonitor: Sendable {
     struct Sample {
         var now: Int64
         var inputRecords: Int64
@@ -33,6 +33,76 @@ struct StreamMonitor {
     private var samples: [Sample] = []
     private var inputAt: Int64?
     private var movedAt: Int64?
+    private var loads = SubtaskLoads()
+
+    /// The time of the first sample that had a record.
+    package private(set) var firstRecordAt: Int64?
+
+    package init() {}
+
+    /// Takes a sample, given the work of each operator's subtasks and how many of them are blocked.
+    package mutating func add(
+        _ work: [[OperatorWork]],
+        blockedCounts: [Int],
+        records: (input: Int64, output: Int64),
+        watermark: Int64?,
+        now: Int64
+    ) {
+        precondition(!work.isEmpty && work.count == blockedCounts.count, "every operator is sampled")
+        let parallelism = Double(work[0].count)
+        let operators = zip(work, blockedCounts).map {
+            Operator(busyNanoseconds: OperatorWork(sumOf: $0).busyNanoseconds, blocked: Double($1) / parallelism)
+        }
+        self.add(
+            Sample(
+                now: now,
+                inputRecords: records.input,
+                outputRecords: records.output,
+                watermark: watermark,
+                blockedSources: operators[0].blocked,
+                blockedWriters: Double(blockedCounts.dropFirst().reduce(0, +)) / parallelism,
+                operators: operators
+            )
+        )
+        self.loads.take(work.joined().map(\.busyNanoseconds), at: now)
+        if self.firstRecordAt == nil, records.input > 0 { self.firstRecordAt = now }
+    }
+
+    /// Adds the rates, the pressure and the operators to a status.
+    package func describe(_ work: [[OperatorWork]], stageNames: [String], in status: inout StreamStatus) {
+        (status.inputPerSecond, status.outputPerSecond) = (self.inputPerSecond, self.outputPerSecond)
+        (status.silence, status.watermarkStill) = (self.silence, self.watermarkStill)
+        (status.sourcePressure, status.windowPressure) = (Int64(self.sourcePressure), Int64(self.windowPressure))
+        status.recoveryMilliseconds = self.firstRecordAt
+        status.operators = self.operators(work, stageNames)
+    }
+
+    private func operators(_ work: [[OperatorWork]], _ stageNames: [String]) -> [OperatorStatus] {
+        work.enumerated().map { place, subtasks in
+            let metrics = OperatorWork(sumOf: subtasks)
+            let load = self.load(ofOperator: place, subtaskCount: subtasks.count)
+            let hasTime = ![Int64.min, .max].contains(metrics.watermark)
+            var status = OperatorStatus(
+                name: place == 0 ? "read" : stageNames[place - 1],
+                records: metrics.records,
+                bytes: metrics.bytes,
+                busyPercent: Int64(load.busy),
+                pressurePercent: Int64(load.pressure),
+                watermark: hasTime ? metrics.watermark : nil
+            )
+            status.record(
+                subtasks.enumerated().map { index, work in
+                    SubtaskStatus(
+                        number: Int64(index),
+                        records: work.records,
+                        bytes: work.bytes,
+                        busyPercent: self.loads.percent(of: place * subtasks.count + index)
+                    )
+                }
+            )
+            return status
+        }
+    }
 
     mutating func add(_ sample: Sample) {
         if self.samples.last?.inputRecords != sample.inputRecords || self.inputAt == nil { self.inputAt = sample.now }

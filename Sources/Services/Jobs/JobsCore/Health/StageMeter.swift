@@ -1,8 +1,5 @@
-internal import JobsCore
-internal import WorkerService
-
 /// A meter that derives the recent rates and utilisation of a batch job's stages from its metrics.
-struct StageMeter {
+package struct StageMeter: Sendable {
     /// The metrics of each stage at the start and end of the last sampling period.
     private var newest = (stages: [WorkMetrics](), milliseconds: Int64(0))
     private var before = (stages: [WorkMetrics](), milliseconds: Int64(0))
@@ -29,7 +26,7 @@ struct StageMeter {
     }
 
     /// Returns a metric's average rate per second over the last few seconds.
-    func perSecond(_ metric: KeyPath<WorkMetrics, Int64>) -> Int64 {
+    package func perSecond(_ metric: KeyPath<WorkMetrics, Int64>) -> Int64 {
         guard let first = self.earlier.first, let last = self.earlier.last, last.milliseconds > first.milliseconds
         else {
             return 0

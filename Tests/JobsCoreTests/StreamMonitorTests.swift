@@ -1,6 +1,6 @@
 import Testing
 
-@testable import JobExecution
+@testable import JobsCore
 
 @Suite struct StreamMonitorTests {
     private static func sample(

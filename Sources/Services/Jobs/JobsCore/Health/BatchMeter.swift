@@ -1,17 +1,14 @@
-internal import JobsCore
-internal import WorkerService
-
 /// The metrics of a batch job, excluding work that was lost or superseded.
-struct BatchMetrics {
+package struct BatchMetrics: Sendable {
     /// The metrics of each subtask, by stage.
-    let subtasks: [[WorkMetrics]]
-    let stages: [WorkMetrics]
-    let totals: WorkMetrics
+    package let subtasks: [[WorkMetrics]]
+    package let stages: [WorkMetrics]
+    package let totals: WorkMetrics
 
     /// Creates the metrics.
     ///
     /// `reused` holds, by stage, the metrics of outputs that were recovered from disk and so belong to no subtask.
-    init(subtasks: [[WorkMetrics]], reused: [Int: [WorkMetrics]] = [:]) {
+    package init(subtasks: [[WorkMetrics]], reused: [Int: [WorkMetrics]] = [:]) {
         self.subtasks = subtasks
         self.stages = subtasks.enumerated().map { WorkMetrics.sum(of: $1 + (reused[$0] ?? [])) }
         self.totals = WorkMetrics.sum(of: self.stages)
@@ -19,18 +16,20 @@ struct BatchMetrics {
 }
 
 /// A meter that derives the status of a batch job's stages and their subtasks from samples of its metrics.
-struct BatchMeter {
-    private(set) var stages = StageMeter()
+package struct BatchMeter: Sendable {
+    package private(set) var stages = StageMeter()
     private var loads = SubtaskLoads()
 
+    package init() {}
+
     /// Records a sample, taken `milliseconds` after the start of the job.
-    mutating func take(_ metrics: BatchMetrics, at milliseconds: Int64) {
+    package mutating func take(_ metrics: BatchMetrics, at milliseconds: Int64) {
         self.stages.take(metrics.stages, at: milliseconds)
         self.loads.take(metrics.subtasks.joined().map(\.busyNanoseconds), at: milliseconds)
     }
 
-    func operators(_ metrics: BatchMetrics, of work: BatchWork) -> [OperatorStatus] {
-        var operators = self.stages.operators(metrics.stages, of: work.stages)
+    package func operators(_ metrics: BatchMetrics, of shapes: [StageShape], isGraph: Bool) -> [OperatorStatus] {
+        var operators = self.stages.operators(metrics.stages, of: shapes)
         var first = 0
         for (stage, subtasks) in metrics.subtasks.enumerated() {
             operators[stage].record(
@@ -44,10 +43,10 @@ struct BatchMeter {
                 }
             )
             first += subtasks.count
-            guard work.graph != nil else { continue }
+            guard isGraph else { continue }
             let total = metrics.stages[stage]
-            operators[stage].inputs = work.stages[stage].inputs
-            operators[stage].readsSplits = work.stages[stage].readsSplits
+            operators[stage].inputs = shapes[stage].inputs
+            operators[stage].readsSplits = shapes[stage].readsSplits
             operators[stage].outputRecords = total.shuffledRows &+ total.outputRecords
             operators[stage].busyMicroseconds = total.busyNanoseconds / 1_000
             operators[stage].spilledBytes = total.spilledBytes

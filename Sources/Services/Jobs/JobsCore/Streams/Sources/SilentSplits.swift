@@ -8,13 +8,15 @@ package struct SilentSplits: Hashable, Sendable {
     /// The minimum time without records after which a split is considered silent.
     private static let leastMilliseconds: Int64 = 3_000
 
+    package init(count: Int64 = 0, milliseconds: Int64 = 0) { (self.count, self.milliseconds) = (count, milliseconds) }
+
     /// Counts a split if it has received no records for long enough.
-    mutating func add(silentFor milliseconds: Int64) {
+    package mutating func add(silentFor milliseconds: Int64) {
         guard milliseconds >= Self.leastMilliseconds else { return }
         self = self + SilentSplits(count: 1, milliseconds: milliseconds)
     }
 
-    static func + (left: Self, right: Self) -> Self {
+    package static func + (left: Self, right: Self) -> Self {
         guard left.count > 0, right.count > 0 else { return left.count > 0 ? left : right }
         return SilentSplits(
             count: left.count + right.count,

@@ -40,7 +40,7 @@ package struct StreamShare: Hashable, Sendable {
     }
 
     /// Returns the channel number of the frames from a producer to a consumer on the given edge.
-    func channel(_ edge: Int, to consumer: Int, from producer: Int) -> Int {
+    package func channel(_ edge: Int, to consumer: Int, from producer: Int) -> Int {
         (edge * self.parallelism + consumer) * self.parallelism + producer
     }
 }

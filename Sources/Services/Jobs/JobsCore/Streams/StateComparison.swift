@@ -1,0 +1,150 @@
+internal import JobPlan
+
+/// The decision whether a program can resume from a checkpoint, and which of its state is then lost or in doubt.
+package struct StateComparison {
+    /// The state that a checkpoint has, or that a program expects.
+    package struct Side {
+        let job: String
+
+        /// The signature of each operator's state.
+        let operators: [String: String]
+        let parallelism: Int
+        package var fingerprints: [String: [String: UInt64]]?
+
+        /// The IDs of the records in flight between stages.
+        package var channelIDs: Set<String> = []
+
+        /// The operators for which a checkpoint has pieces of state.
+        package var ownerIDs: Set<String> = []
+        package var hasDiscardedState = false
+
+        package init(_ job: String, _ operators: [String: String], parallelism: Int) {
+            (self.job, self.operators, self.parallelism) = (job, operators, parallelism)
+        }
+    }
+
+    private let number: Int64
+    private let stored: Side
+    private let program: Side
+    private let allowsDrop: Bool
+
+    /// The signatures of the stored operators, or none if their state is dropped as a whole.
+    private let usable: [String: String]
+
+    /// The operators whose state the program cannot read.
+    package let lost: Set<String>
+
+    package init(_ number: Int64, _ stored: Side, with program: Side, allowsDrop: Bool) {
+        (self.number, self.stored, self.program, self.allowsDrop) = (number, stored, program, allowsDrop)
+        let isDropped = allowsDrop && stored.hasDiscardedState || stored.job != program.job
+        self.usable = isDropped ? [:] : stored.operators
+        self.lost = Set(stored.operators.filter { isDropped || program.operators[$0.key] != $0.value }.keys)
+    }
+
+    /// Returns the reason why the program must not resume, if there is one.
+    ///
+    /// `snapshotAdvice` is the way to read a database again, or nil unless the job has read the snapshot of one.
+    package func refusal(snapshotAdvice: String?, channelsPrefix: String) -> (message: String, needsSnapshot: Bool)? {
+        guard self.stored.job == self.program.job || self.allowsDrop else {
+            let owner = "the state directory belongs to the job \(self.stored.job), not to \(self.program.job)"
+            return (owner + "; choose another --state", false)
+        }
+        if let message = snapshotAdvice.flatMap(self.snapshotMismatch) { return (message, true) }
+        return (self.operatorMismatch ?? self.channelMismatch(prefix: channelsPrefix)).map { ($0, false) }
+    }
+
+    /// Returns a warning if the restored state was computed with different parameters or definitions.
+    package func warning(isQuery: Bool) -> String? {
+        let changes =
+            [self.changedDefinitions, isQuery ? self.addedOperators : nil].compactMap(\.self) + self.removedTimers
+        return changes.isEmpty ? nil : changes.joined(separator: "; ")
+    }
+
+    /// The maximum number of changed definitions that a warning names.
+    private static let changeLimit = 5
+
+    private var changedDefinitions: String? {
+        guard let stored = self.stored.fingerprints else { return nil }
+        var operators: [String] = []
+        var names: Set<String> = []
+        for id in self.stored.ownerIDs.subtracting(self.lost).sorted() {
+            let (before, now) = (stored[id] ?? [:], self.program.fingerprints?[id] ?? [:])
+            var changed = Set(before.keys).union(now.keys).filter { before[$0] != now[$0] }
+            let code = (self.program.fingerprints?[CodeFingerprint.owner(id)] ?? [:]).keys
+            changed.formUnion(code.filter { self.hasChanged($0, of: id) })
+            if !changed.isEmpty { operators.append(id) }
+            names.formUnion(changed)
+        }
+        guard !names.isEmpty else { return nil }
+        let list = names.sorted().prefix(Self.changeLimit).joined(separator: ", ")
+        let rest = names.count > Self.changeLimit ? " and \(names.count - Self.changeLimit) more" : ""
+        return "\(list)\(rest) changed since checkpoint \(self.number), so the restored state of "
+            + "\(operators.joined(separator: ", ")) mixes keys or values from the old and new programs; if that is not "
+            + "intended, restore the old definitions or start without the checkpoint"
+    }
+
+    /// Returns whether a hash of an operator's code has changed, or false if the checkpoint does not have that hash.
+    private func hasChanged(_ name: String, of id: String) -> Bool {
+        let owner = CodeFingerprint.owner(id)
+        guard let stored = self.stored.fingerprints?[owner]?[name] else { return false }
+        return stored != self.program.fingerprints?[owner]?[name]
+    }
+
+    private var removedTimers: [String] {
+        self.stored.operators.keys.sorted()
+            .filter { !self.lost.contains($0) && self.hasChanged(CodeFingerprint.timer, of: $0) }
+            .map { "the on-timer of \($0) was removed, so its pending timers will have no effect" }
+    }
+
+    /// A warning if a query has state that the checkpoint lacks.
+    private var addedOperators: String? {
+        let added = self.program.operators.keys.filter { self.stored.operators[$0] == nil }.sorted()
+        // A checkpoint with operators but no fingerprints may come from a version that did not list sink stages as
+        // operators.
+        guard !added.isEmpty, self.stored.fingerprints != nil || self.stored.operators.isEmpty
+        else { return nil }
+        return "checkpoint \(self.number) has no state for \(added.joined(separator: ", ")), so the new results "
+            + "reflect only later input; to include earlier input, start without the checkpoint"
+    }
+
+    /// Returns a reason if the in-flight records of an unaligned checkpoint cannot be restored into the current job.
+    private func channelMismatch(prefix: String) -> String? {
+        let channels = self.stored.channelIDs
+        guard !channels.isEmpty else { return nil }
+        let reason: String
+        if self.stored.parallelism != self.program.parallelism {
+            reason =
+                "can only be restored at its original parallelism, \(self.stored.parallelism), not at "
+                + "\(self.program.parallelism): resume with --parallelism \(self.stored.parallelism)"
+        } else if !self.allowsDrop, let lost = channels.subtracting(self.program.channelIDs).sorted().first {
+            reason =
+                "holds records for a stage that the program no longer has "
+                + "(\(lost.dropFirst(prefix.count))): undo the change, or drop them with "
+                + "'weir run --allow-drop'"
+        } else {
+            return nil
+        }
+        return
+            "checkpoint \(self.number) is unaligned (it includes records in flight between stages) and \(reason); "
+            + "stopping a stream with SIGTERM writes a savepoint, which allows changes and rescaling"
+    }
+
+    /// Returns a reason if an operator would start empty after the snapshot of a database, which is read only once.
+    private func snapshotMismatch(advice: String) -> String? {
+        let empty = self.program.operators.filter { self.usable[$0.key] != $0.value }.keys.sorted()
+        guard !empty.isEmpty else { return nil }
+        let list =
+            StateChanges.text(from: self.usable, to: self.program.operators)
+            ?? "there is no state for \(empty.joined(separator: ", "))"
+        return "the program is incompatible with its stored state: \(list); new state would lack the rows that the job "
+            + "has already read from the database, so undo the change (if a column was altered, declare the earlier "
+            + "columns in CREATE TABLE), or \(advice)"
+    }
+
+    private var operatorMismatch: String? {
+        guard !self.allowsDrop, let list = StateChanges.text(from: self.stored.operators, to: self.program.operators)
+        else { return nil }
+        return "the program is incompatible with its stored state: \(list); undo the change, start again without the "
+            + "stored state, or drop that state with 'weir run --allow-drop'"
+    }
+}

@@ -1,0 +1,39 @@
+import JobsCore
+import Testing
+
+struct StateComparisonTests {
+    private let stored = StateComparison.Side("shop", ["sum": "keys a", "count": "keys b"], parallelism: 2)
+    private let changed = StateComparison.Side("shop", ["sum": "keys a", "count": "keys c"], parallelism: 2)
+
+    @Test(arguments: [false, true])
+    func `a changed operator loses its state only with consent`(allowsDrop: Bool) {
+        let comparison = StateComparison(7, self.stored, with: self.changed, allowsDrop: allowsDrop)
+
+        #expect(comparison.lost == ["count"])
+        #expect((comparison.refusal(snapshotAdvice: nil, channelsPrefix: "")?.message == nil) == allowsDrop)
+    }
+
+    @Test func `consent does not drop the rows of a database's snapshot`() {
+        let comparison = StateComparison(7, self.stored, with: self.changed, allowsDrop: true)
+
+        #expect(comparison.refusal(snapshotAdvice: "read it again", channelsPrefix: "")?.needsSnapshot == true)
+    }
+
+    @Test func `records in flight need their original parallelism`() {
+        var stored = StateComparison.Side("shop", [:], parallelism: 3)
+        stored.channelIDs = ["sum"]
+        let comparison = StateComparison(7, stored, with: self.stored, allowsDrop: true)
+
+        let message = comparison.refusal(snapshotAdvice: nil, channelsPrefix: "")?.message
+        #expect(message?.contains("--parallelism 3") == true)
+    }
+
+    @Test func `a changed definition is named if its operator has state`() {
+        var stored = self.stored
+        stored.fingerprints = ["sum": ["rate": 1], "count": ["limit": 1]]
+        stored.ownerIDs = ["sum"]
+        let warning = StateComparison(7, stored, with: self.stored, allowsDrop: false).warning(isQuery: false)
+
+        #expect(warning?.hasPrefix("rate changed since checkpoint 7") == true)
+    }
+}
