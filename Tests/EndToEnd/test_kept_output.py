@@ -94,6 +94,20 @@ class KeptOutput(topic_streams.WithTopics):
         self.stop()
         self.assertIn("6 expected, 0 missing", self.verify())
 
+    @harness.long_test
+    def test_verify_includes_it_for_a_running_and_a_cancelled_job_of_a_cluster(self):
+        self.block()
+        node = nodes.Node(harness.WEIR, self.folder / "node").start()
+        self.addCleanup(node.stop)
+        (self.folder / "copy.sql").write_text(COPY)
+        server = ("--server", node.http)
+        options = ("-D", f"kafka.brokers={self.address}", "--workers", "2", "--parallelism", "2", "--checkpoint-interval", "500ms")
+        job = self.weir("submit", "copy.sql", *server, *options).strip()
+        serving.eventually(lambda: self.seconds() == [10, 16, 20], "only the older records are delivered")
+        self.assertIn("6 expected, 0 missing", self.weir("verify", job, *server))
+        self.weir("cancel", job, *server)
+        self.assertIn("6 expected, 0 missing", self.weir("verify", job, *server))
+
     def test_a_sink_that_becomes_at_least_once_receives_it(self):
         self.stop()
         self.older.transact("commit_transaction")

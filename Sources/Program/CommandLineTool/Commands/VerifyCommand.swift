@@ -105,8 +105,8 @@ struct VerifyCommand: ToolCommand {
                 try server.reply(.get, "/v1/jobs/\(place)/blobs/\(file)?offset=\($0)", as: BlobDocument.self).0.bytes
             }
         }
-        let hold: @Sendable () -> Void = {
-            _ = try? server.reply(.get, "/v1/jobs/\(place)/checkpoints?hold=true", as: CheckpointsDocument.self)
+        let hold: @Sendable (UInt32) -> Void = {
+            _ = try? server.reply(.get, "/v1/jobs/\(place)/checkpoints?hold=\($0)", as: CheckpointsDocument.self)
         }
         return StreamVerifier(options: options, fetchBlob: blob, hold: hold) { name in
             let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0

@@ -2,6 +2,7 @@ import APIClient
 import ClusterCore
 import ClusterService
 import CoreTypes
+import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
@@ -65,14 +66,14 @@ extension JobRoutes {
     /// The maximum number of attempts to read a checkpoint, which a newer one may replace during the read.
     private static let readAttemptLimit = 5
 
-    private static let holdMilliseconds: UInt32 = 10_000
+    private static let holdLimit: UInt32 = 10_000
 
     func checkpoints(_ request: Request, _ context: ControlContext) async throws -> Response {
         let (id, jobs) = (try Self.id(context), self.jobs)
         for _ in 0..<Self.readAttemptLimit {
             let job = try await self.job(id)
-            if request.uri.queryParameters["hold"] == "true" {
-                jobs.holdCheckpoints(of: job, milliseconds: Self.holdMilliseconds)
+            if let hold = request.uri.queryParameters["hold"].flatMap({ UInt32($0) }) {
+                jobs.holdCheckpoints(of: job, milliseconds: min(hold, Self.holdLimit))
             }
             let wanted = job.state == .finished && !job.program.isView ? [] : job.checkpoints
             let found = try await self.reviews.onThread { wanted.compactMap(jobs.read) }
@@ -89,16 +90,24 @@ extension JobRoutes {
         guard let offset = Int(request.uri.queryParameters.get("offset") ?? "0"), (0..<1 << 50).contains(offset) else {
             throw Problem(.badRequest, "invalid offset: it must be a number of bytes")
         }
-        let (link, range) = (JobsLink(self.node), offset..<offset + BlobDocument.bytesLimit)
-        for checkpoint in job.checkpoints where job.program.isView {
-            for node in await self.node.workerNodes.map(\.id) where checkpoint.holders.contains(node) {
-                let bytes = try await self.reviews.onThread {
-                    try? JobsLink.readBlob(name, of: checkpoint, range, on: link.disk(of: node))
+        let (link, nodes) = (JobsLink(self.node), await self.node.workerNodes.map(\.id))
+        for checkpoint in job.checkpoints where name.hasSuffix(".blob") && !name.contains("/") {
+            // A blob is in the share of a worker, among the common blobs, or beside the manifest of a savepoint.
+            let places = [
+                ("shares", checkpoint.shares.flatMap(\.holders)), ("blobs", checkpoint.holders),
+                ("checkpoint-\(checkpoint.number)", checkpoint.holders),
+            ]
+            for (folder, holders) in places {
+                let path = "\(JobsLink.directory(of: checkpoint))/\(folder)/\(name)"
+                for node in nodes where holders.contains(node) {
+                    let bytes = try await self.reviews.onThread {
+                        try? link.disk(of: node).openFile(path).read(at: Int64(offset), count: BlobDocument.bytesLimit)
+                    }
+                    if let bytes { return try .json(BlobDocument(bytes)) }
                 }
-                if let bytes { return try .json(BlobDocument(bytes)) }
             }
         }
-        throw Problem(.notFound, "cannot find the file in the newest checkpoint of a materialized view")
+        throw Problem(.notFound, "cannot find the file in the newest checkpoint of the job")
     }
 
     /// Copies the newest checkpoint of each stream from the nodes that store it, and responds when the copies are

@@ -30,7 +30,7 @@ import Telemetry
 /// | `POST /v1/jobs/ID/rescale` with `{"parallelism": 4}` | stops its streams and resumes them as a new job with that parallelism: 202 |
 /// | `POST /v1/jobs/ID/savepoint` with `{"directory": "/backups"}` | copies the state of its streams to a directory on this node |
 /// | `GET /v1/jobs/ID/checkpoints` | returns the manifest of the newest checkpoint of each of its streams |
-/// | `GET /v1/jobs/ID/blobs/FILE?offset=0` | returns a part of a file with the rows of a materialized view |
+/// | `GET /v1/jobs/ID/blobs/FILE?offset=0` | returns a part of a file in one of those checkpoints |
 /// | `GET /v1/jobs/ID/logs` | returns the recent output of its worker processes, by node |
 /// | `GET /v1/jobs/ID/trace` | returns the spans of its trace that the nodes still have |
 /// | `GET /v1/traces/ID` | returns the spans of any trace |

@@ -1,9 +1,11 @@
 package import Columns
 internal import CoreTypes
+internal import Environment
 internal import Locks
 internal import Platform
 package import QueryExecution
 internal import Storage
+internal import WorkerService
 
 /// The result of comparing one sink with a recomputation of its query.
 package struct SinkVerdict: Sendable {
@@ -33,7 +35,7 @@ struct VerifiedCheckpoint {
         case cluster
     }
 
-    let manifest: CheckpointManifest
+    var manifest: CheckpointManifest
     /// The number of the last checkpoint delivered to each sink.
     let delivered: [String: Int64]
     let origin: Origin
@@ -41,8 +43,20 @@ struct VerifiedCheckpoint {
     /// The blobs of the checkpoint, or nil if they are on the nodes of a cluster.
     var store: DiskCheckpointStore?
 
+    /// The temporary directory of ``store``, if the kept output has been copied from a cluster.
+    var scratch: (any ScratchDirectory)?
+
+    /// The reason why that copy has failed.
+    var fetchProblem = ""
+
+    /// Returns whether the sinks have the same rows after both checkpoints.
+    fileprivate func hasOutput(of other: Self) -> Bool {
+        let counts = [self, other].map { $0.manifest.keptOutput.reduce(0) { $0 + $1.count } }
+        return self.positions == other.positions && counts[0] == counts[1]
+    }
+
     /// The read positions up to which the checkpoint covers the input.
-    fileprivate var positions: [String: Int64] {
+    private var positions: [String: Int64] {
         Dictionary(self.manifest.splits.map { ($0.name, $0.position) }, uniquingKeysWith: max)
     }
 }
@@ -56,23 +70,27 @@ package final class StreamVerifier: StreamBackend {
     }
 
     /// The maximum number of attempts to read the sinks, which are retried if a new checkpoint intervenes.
-    private static let attemptLimit = 5
+    private static let attemptLimit = 8
     private static let pauseMilliseconds: Int64 = 200
+    private static let holdLimit: Int64 = 10_000
+
+    /// The size of the parts in which a blob is fetched.
+    private static let partBytes = 4 << 20
 
     /// A function that returns the newest checkpoint of the named stream.
     let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
     let fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])?
     let options: QueryOptions
 
-    /// Asks the cluster to keep the next checkpoint of the job for a whole interval.
-    private let hold: @Sendable () -> Void
+    /// Asks the cluster to keep the next checkpoint of the job for some time.
+    private let hold: @Sendable (_ milliseconds: UInt32) -> Void
     let results = Mutex<[Report]>([])
 
     /// Creates a verifier for the checkpoints in a state directory or a savepoint.
     package init(directory: String, options: QueryOptions) {
         self.newestCheckpoint = { name throws(QueryError) in try Self.checkpoint(of: name, in: directory) }
         self.fetchBlob = nil
-        self.hold = {}
+        self.hold = { _ in }
         self.options = options
     }
 
@@ -80,7 +98,7 @@ package final class StreamVerifier: StreamBackend {
     package init(
         options: QueryOptions,
         fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])? = nil,
-        hold: @escaping @Sendable () -> Void,
+        hold: @escaping @Sendable (_ milliseconds: UInt32) -> Void,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
     ) {
         self.fetchBlob = fetchBlob
@@ -113,21 +131,32 @@ package final class StreamVerifier: StreamBackend {
             try self.verify(view: draft, planned.lowered)
             return planned
         }
-        var attempt = 1
+        var (attempt, hold) = (1, Int64(0))
         while true {
-            let checkpoint = try self.newestCheckpoint(draft.name)
+            let began = SystemMonotonicClock().milliseconds
+            let newest = try self.newestCheckpoint(draft.name)
+            var checkpoint = newest
+            do { checkpoint = try self.fetchingKeptOutput(of: newest) } catch { checkpoint.fetchProblem = "\(error)" }
             let run = Verification(draft, planned.lowered, checkpoint, options: self.options)
             // The sinks are read first, because only they can change when the job takes another checkpoint.
             var sinks = run.readSinks()
-            // Compare read positions, because a later checkpoint that covers the same input has the same result.
-            let hasAdvanced = try self.newestCheckpoint(draft.name).positions != checkpoint.positions
-            if hasAdvanced || sinks.contains(where: \.isUndelivered), attempt < Self.attemptLimit {
+            let next = try self.newestCheckpoint(draft.name)
+            let hasAdvanced = !next.hasOutput(of: checkpoint)
+            // Even a checkpoint without new input replaces the files of the kept output.
+            let mayBeRemoved =
+                next.manifest.number != checkpoint.manifest.number && !checkpoint.manifest.keptOutput.isEmpty
+                && sinks.contains { (try? $0.get()) == nil }
+            if hasAdvanced || mayBeRemoved || sinks.contains(where: \.isUndelivered), attempt < Self.attemptLimit {
                 attempt += 1
-                // A stream that delivers promptly would advance during every attempt.
-                if hasAdvanced, let store = checkpoint.store {
-                    store.requestHold()
-                } else if hasAdvanced {
-                    self.hold()
+                // A stream that delivers promptly would advance during every attempt, so it waits for about two.
+                if hasAdvanced || mayBeRemoved {
+                    let needed = SystemMonotonicClock().milliseconds - began + Self.pauseMilliseconds
+                    hold = min(2 * max(hold, needed), Self.holdLimit)
+                    if let store = newest.store {
+                        store.requestHold(milliseconds: UInt32(hold))
+                    } else {
+                        self.hold(UInt32(hold))
+                    }
                 }
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
                 continue
@@ -140,6 +169,31 @@ package final class StreamVerifier: StreamBackend {
             self.results.withLock { $0.append(report) }
             return planned
         }
+    }
+
+    /// Copies the kept output of a cluster's checkpoint to this machine, before the next checkpoint removes it.
+    private func fetchingKeptOutput(of checkpoint: VerifiedCheckpoint) throws -> VerifiedCheckpoint {
+        guard let fetchBlob, !checkpoint.manifest.keptOutput.isEmpty else { return checkpoint }
+        let scratch = try LocalScratchSpace().makeDirectory(in: self.options.spillDirectory)
+        try LocalDisk().createDirectory("\(scratch.path)/blobs")
+        var copy = checkpoint
+        (copy.scratch, copy.store) = (scratch, DiskCheckpointStore(disk: LocalDisk(), directory: scratch.path))
+        copy.manifest.isSavepoint = false
+        var fetched: Set<String> = []
+        for (index, blob) in checkpoint.manifest.blobs.enumerated() where blob.owner.isKeptOutput {
+            guard !blob.file.utf8.contains(UInt8(ascii: "/")) else {
+                throw CheckpointError.state("a blob has an invalid name")
+            }
+            copy.manifest.blobs[index].share = nil
+            guard fetched.insert(blob.file).inserted else { continue }
+            let (file, size) = (
+                try LocalDisk().createFile("\(scratch.path)/blobs/\(blob.file)"), Int(blob.storedByteCount)
+            )
+            for start in stride(from: 0, to: size, by: Self.partBytes) {
+                try file.append(fetchBlob(blob.file, start..<min(start + Self.partBytes, size)))
+            }
+        }
+        return copy
     }
 
     /// Returns the newest checkpoint of a stream in a state directory or a savepoint.

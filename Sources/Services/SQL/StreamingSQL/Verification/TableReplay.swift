@@ -74,10 +74,7 @@ final class TableReplay {
     /// Reads the messages that a checkpoint keeps for the table, which follow those that it has delivered.
     func read(_ kept: KeptOutput, in checkpoint: VerifiedCheckpoint, receive: Receiver) throws(QueryError) {
         guard let store = checkpoint.store else {
-            throw .undecided(
-                "the checkpoint keeps some output until all splits have caught up; copy it with "
-                    + "'weir savepoint' and verify the copy"
-            )
+            throw .undecided("cannot fetch the output that the checkpoint keeps: \(checkpoint.fetchProblem)")
         }
         do {
             try kept.read(in: checkpoint.manifest, of: store) { records in

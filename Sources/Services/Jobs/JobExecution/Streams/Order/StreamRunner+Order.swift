@@ -64,12 +64,13 @@ extension StreamRunner {
         guard self.job.counters.advance(ofSplits: self.splitCount) == .caughtUp,
             self.job.counters.lagRecords ?? 0 < CheckpointPace.backlogLimit
         else { return nil }
+        start = max(start, self.heldUntil)
         guard now >= start else { return start }
         let store = self.job.options.stateDirectory.map { DiskCheckpointStore(disk: LocalDisk(), directory: $0) }
-        if store?.takeHold() == true {
-            self.pace.hold()
-        } else {
-            self.perform(self.coordinator.step(.outputWaiting(now: now)))
+        switch store?.takeHoldMilliseconds() {
+        case nil: self.perform(self.coordinator.step(.outputWaiting(now: now)))
+        case UInt32.max?: self.pace.hold()
+        case let milliseconds?: self.heldUntil = now + Int64(milliseconds)
         }
         return nil
     }

@@ -1,6 +1,6 @@
 package import ConnectorKit
 internal import Engine
-internal import JobsCore
+package import JobsCore
 private import Locks
 internal import Platform
 package import Storage
