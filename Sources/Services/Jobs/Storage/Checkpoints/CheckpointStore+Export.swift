@@ -36,12 +36,6 @@ extension DiskCheckpointStore {
         return copy
     }
 
-    /// Asks a running stream to take no checkpoint before its interval has passed, if the directory is writable.
-    package func requestHold() { _ = try? self.disk.createFile("\(self.directory)/hold") }
-
-    /// Returns whether a hold has been requested since the last call.
-    package func takeHold() -> Bool { (try? self.disk.remove("\(self.directory)/hold")) != nil }
-
     private static let openFileLimit: Int = 512
 
     private func copyFiles(
