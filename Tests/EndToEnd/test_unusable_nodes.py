@@ -101,6 +101,31 @@ class LostRoute(WithStream):
 
 
 @harness.long_test
+class LostRouteOfBatch(WithStream):
+    COUNT = "CREATE TABLE i (n BIGINT) WITH (connector = 'kafka', topic = 'in', until = 'latest'); SELECT count(*) + 7000 FROM i"
+    ISOLATES_MANAGER = False
+
+    def test_a_batch_job_ends_on_the_other_nodes(self):
+        self.start()
+        manager = nodes.manager_of(self.nodes, self.stream).number
+        self.weir("cancel", self.stream)
+        client, other = (node for node in self.nodes if node.number != manager)
+        self.hosts.drop(254, manager if self.ISOLATES_MANAGER else other.number, port=self.broker.rpartition(":")[2])
+        (self.directory / "count.sql").write_text(self.COUNT)
+
+        options = ["--server", client.http, "--wait", "--workers", "3", "-D", f"kafka.brokers={self.broker}"]
+        done = subprocess.run([WEIR, "submit", self.directory / "count.sql", *options], capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
+
+        self.assertIn("7030", done.stdout, done.stderr)
+
+
+@harness.long_test
+class LostRouteOfManager(LostRouteOfBatch):
+    ISOLATES_MANAGER = True
+
+
+@harness.long_test
 class Drain(WithStream):
     def test_a_stream_leaves_a_drained_node_and_can_return(self):
         [home] = self.start("--restarts", "0")

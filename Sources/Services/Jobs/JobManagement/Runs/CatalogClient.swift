@@ -64,7 +64,7 @@ package struct CatalogClient {
         assert(epoch > job.epoch, "a new run fences off the earlier ones")
         // If this command is lost, the next leader restarts the job.
         _ = self.command(.manage(job.id, epoch: epoch, manager), whileWanted: isWanted)
-        if job.runCount > 0, job.state != .submitted {
+        if job.runCount > 0, job.state != .submitted, known.manager != JobCatalog.unfitManager {
             let reason =
                 isOwn
                 ? "node \(manager.node), which manages it, lost contact with the cluster's leader"

@@ -324,7 +324,7 @@ package final class JobManager: NodeService {
             managers: group.voters,
             drained: catalog.drained
         )
-        self.workers.monitor.follow(catalog, isLeader: group.isLeader)
+        self.workers.monitor.follow(catalog, isLeader: group.isLeader, voters: group.voters)
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
         self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
         self.wakeup.signal()

@@ -266,6 +266,7 @@ final class ProgramRun: ManagedRun {
             if report.doubtsRoutes { self.state.withLock { $0.hadOutage = true } }
             // The next attempt avoids a node that has filled its disk or lost a route during this one.
             let found = state == .failed ? self.workers.monitor.check(addresses: self.addresses()) : []
+            if state == .failed, self.releaseIfUnfit(epoch) { return failure }
             let moves = found.count { faults.insert($0).inserted } > 0
             guard state == .failed, moves || mayBeLocked, let pause = budget.pause(after: moves ? .move : .failure),
                 self.pause(pause)
@@ -284,6 +285,23 @@ final class ProgramRun: ManagedRun {
             )
             report = self.makeReport()
         }
+    }
+
+    /// The number of runs from which a job is not released again, and the time that a change of leader may take.
+    private static let releaseLimit: Int = 3
+    private static let transferMilliseconds: Int64 = 1_000
+
+    /// Releases the job to a new leader if this node, which lists its input and commits its output, lacks a route.
+    private func releaseIfUnfit(_ epoch: UInt64) -> Bool {
+        let monitor = self.workers.monitor
+        guard self.streams == nil, !self.isOnTrial, self.job.runCount < Self.releaseLimit,
+            let (fault, successor) = monitor.fitness.succession(addresses: self.addresses(), voters: monitor.voters)
+        else { return false }
+        self.workers.node.post { $0.transferLeadership(of: JobCatalog.group, to: successor) }
+        guard self.pause(Self.transferMilliseconds) else { return !self.isCurrent() }
+        self.catalog.note(.move, because: "\(fault)", on: self.workers.id, epoch)
+        _ = self.command(.manage(self.job.id, epoch: epoch, JobCatalog.unfitManager))
+        return true
     }
 
     /// Creates a report that also copies the program's printed output to the job's logs while it runs.

@@ -40,6 +40,7 @@ final class NodeMonitor: Sendable {
     private struct State {
         var fitness: NodeFitness
         var nodes: [ReplicaID] = []
+        var voters: [ReplicaID] = []
         var isLeader = false
 
         /// The time of the next probe, which is never while one is in progress.
@@ -67,8 +68,10 @@ final class NodeMonitor: Sendable {
 
     var report: FitnessReport { self.state.withLock { $0.fitness.report(isLeader: $0.isLeader) } }
 
-    func follow(_ catalog: JobCatalog, isLeader: Bool) {
-        self.state.withLock { ($0.fitness.drained, $0.isLeader) = (catalog.drained, isLeader) }
+    var voters: [ReplicaID] { self.state.withLock { $0.voters } }
+
+    func follow(_ catalog: JobCatalog, isLeader: Bool, voters: [ReplicaID]) {
+        self.state.withLock { ($0.fitness.drained, $0.isLeader, $0.voters) = (catalog.drained, isLeader, voters) }
     }
 
     func present(_ nodes: [ReplicaID]) {

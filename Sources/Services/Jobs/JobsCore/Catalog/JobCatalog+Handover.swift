@@ -29,6 +29,9 @@ extension JobCatalog {
     /// As with ``noManager``, the leader starts the job's next run.
     package static let resumed = ReplicaID(node: 0, incarnation: 1)
 
+    /// The manager of a job whose node has released it because of a fault, and has recorded that reason.
+    package static let unfitManager: ReplicaID = ReplicaID(node: 0, incarnation: 2)
+
     /// The jobs that must take a final checkpoint and stop so that their replacements can start.
     package var stoppingJobs: Set<UInt64> {
         Set(self.jobs.lazy.filter { $0.handover == .stopping }.map(\.program.predecessor))

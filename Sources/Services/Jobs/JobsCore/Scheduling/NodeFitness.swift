@@ -161,6 +161,18 @@ package struct NodeFitness: Sendable {
         }
     }
 
+    /// Returns the manager's own lack of a route to one of `addresses`, and a voter that can manage the job instead.
+    package func succession(addresses: [String], voters: [ReplicaID]) -> (fault: NodeFault, node: ReplicaID)? {
+        let faulty = self.active.flatMap(\.nodes)
+        guard
+            let fault = addresses.map({ NodeFault.route(self.manager, address: $0) }).first(
+                where: self.active.contains
+            ),
+            let node = voters.first(where: { !faulty.contains($0) && !self.drained.contains($0.node) })
+        else { return nil }
+        return (fault, node)
+    }
+
     private static func routeFaults(in probes: [ReplicaID: NodeProbe]) -> [NodeFault] {
         let reached = Set(probes.values.flatMap { $0.routes.filter(\.value).keys })
         return probes.flatMap { node, probe in
