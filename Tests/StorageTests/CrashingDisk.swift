@@ -1,5 +1,6 @@
 import CoreTypes
 import Environment
+import Glibc
 import Synchronization
 
 /// An in-memory disk that models what survives a crash.
@@ -30,6 +31,8 @@ final class CrashingDisk: Disk {
         var files: [Int: File] = [:]
         var names: [String: Int] = [:]
         var durableNames: [String: Int] = [:]
+        /// The names that may differ from their durable versions.
+        var changedNames: Set<String> = []
         /// The number that the names of directories map to.
         static let directory = -1
     }
@@ -102,7 +105,7 @@ final class CrashingDisk: Disk {
     }
 
     fileprivate func perform<Result>(
-        _ attempt: String,
+        _ attempt: @autoclosure () -> String,
         _ body: (inout State) throws(EnvironmentError) -> Result
     ) throws(EnvironmentError) -> Result {
         try self.state.withLock { state throws(EnvironmentError) in
@@ -114,7 +117,7 @@ final class CrashingDisk: Disk {
                 case .failure(let operation): state.operationCount == operation
                 }
             guard !isRefused else {
-                throw EnvironmentError(attempt, reason: .other(code: 5), detail: "injected failure")
+                throw EnvironmentError(attempt(), reason: .other(code: 5), detail: "injected failure")
             }
             return try body(&state)
         }
@@ -146,6 +149,7 @@ final class CrashingDisk: Disk {
             let number = state.files.count
             state.files[number] = File()
             state.names[path] = number
+            state.changedNames.insert(path)
             return number
         }
         return CrashingFile(path: path, number: number, disk: self)
@@ -170,38 +174,50 @@ final class CrashingDisk: Disk {
             guard let number = state.names[path] else { throw Self.missing("rename '\(path)'") }
             state.names[path] = nil
             state.names[newPath] = number
+            state.changedNames.insert(path)
+            state.changedNames.insert(newPath)
         }
     }
 
     func remove(_ path: String) throws(EnvironmentError) {
         try self.perform("remove '\(path)'") { state throws(EnvironmentError) in
             guard state.names[path] != nil else { throw Self.missing("remove '\(path)'") }
-            guard !state.names.keys.contains(where: { $0.hasPrefix(path + "/") }) else {
+            let isFile = state.names[path] != State.directory
+            guard isFile || !state.names.keys.contains(where: { $0.hasPrefix(path + "/") }) else {
                 throw EnvironmentError("remove '\(path)'", reason: .other(code: 39), detail: "not empty (ENOTEMPTY)")
             }
             state.names[path] = nil
+            state.changedNames.insert(path)
         }
     }
 
     func list(_ directory: String) throws(EnvironmentError) -> [String] {
         try self.perform("list '\(directory)'") { state throws(EnvironmentError) in
             guard state.names[directory] == State.directory else { throw Self.missing("list '\(directory)'") }
-            return state.names.keys.filter { Self.isEntry($0, of: directory) }
-                .map { String($0.dropFirst(directory.count + 1)) }.sorted()
+            return state.names.keys.compactMap { Self.entry($0, of: directory) }.sorted()
         }
     }
 
     func synchronizeDirectory(_ path: String) throws(EnvironmentError) {
         try self.perform("make '\(path)' durable") { state throws(EnvironmentError) in
             guard state.names[path] == State.directory else { throw Self.missing("open '\(path)'") }
-            for name in Set(state.names.keys).union(state.durableNames.keys) where Self.isEntry(name, of: path) {
+            for name in state.changedNames where Self.entry(name, of: path) != nil {
                 state.durableNames[name] = state.names[name]
+                state.changedNames.remove(name)
             }
         }
     }
 
-    private static func isEntry(_ name: String, of directory: String) -> Bool {
-        name.hasPrefix(directory + "/") && !name.dropFirst(directory.count + 1).contains("/")
+    /// Returns the last component of a path that is directly in the directory.
+    ///
+    /// It uses the C library, because a search by characters is slow in unoptimised code.
+    private static func entry(_ path: String, of directory: String) -> String? {
+        guard path.hasPrefix(directory) else { return nil }
+        return unsafe path.withCString { start -> String? in
+            let end = unsafe start + directory.utf8.count
+            guard unsafe end.pointee == 0x2F, unsafe strchr(end + 1, 0x2F) == nil else { return nil }
+            return unsafe String(cString: end + 1)
+        }
     }
 }
 
@@ -227,7 +243,8 @@ private final class CrashingFile: DiskFile {
     func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError) {
         let copy = unsafe Array(bytes)
         try self.disk.perform("write to '\(self.path)'") { state throws(EnvironmentError) in
-            let used = state.files.values.reduce(0) { $0 + $1.content.count }
+            // The sum is slow, because it includes every file that has ever existed.
+            let used = state.bytesLimit == .max ? 0 : state.files.values.reduce(0) { $0 + $1.content.count }
             // The bytes that fit are still written.
             state.files[self.number]?.content += copy.prefix(max(state.bytesLimit - used, 0))
             guard used + copy.count <= state.bytesLimit else {
