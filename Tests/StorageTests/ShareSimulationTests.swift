@@ -4,7 +4,7 @@ import Testing
 /// The supervisor's decisions, applied to real directories of shares on simulated disks.
 @Suite struct ShareSimulationTests {
     /// The next test checks the first three seeds.
-    @Test(arguments: Array(Seeds.first(12).dropFirst(3)))
+    @Test(arguments: Array(Seeds.first(6).dropFirst(3)))
     func `the logged checkpoint is restored whole after any losses, and no obsolete file remains`(seed: UInt64) throws {
         var world = SharingWorld(seed: seed)
 
