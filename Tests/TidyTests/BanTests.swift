@@ -7,6 +7,7 @@ import Testing
         let pattern = try Regex(ban.pattern)
 
         for file in try SourceFile.swift(in: ban.folders) where !ban.except.contains(where: file.path.hasPrefix) {
+            guard file.code.has(ban.text) else { continue }
             for line in file.lines where line.code.has(ban.text) && !line.isAllowed && line.code.contains(pattern) {
                 Issue.record("\(line): '\(ban.pattern)' is banned here; use \(ban.instead)")
             }
@@ -39,13 +40,13 @@ import Testing
     }
 
     @Test func `simulated code takes its mutex from Locks`() throws {
-        for file in try SourceFile.swift(in: Ban.simulated) where file.lines.contains(where: { $0.code.has("Mutex") }) {
+        for file in try SourceFile.swift(in: Ban.simulated) where file.code.has("Mutex") {
             #expect(file.lines.contains { $0.code.hasSuffix("import Locks") }, "\(file.path) must import Locks")
         }
     }
 
     @Test func `unchecked concurrency has a comment that explains why it is safe`() throws {
-        for file in try SourceFile.swift(in: Ban.everywhere) {
+        for file in try SourceFile.swift(in: Ban.everywhere) where Self.isUnchecked(file.code) {
             for (index, line) in file.lines.enumerated()
             where Self.isUnchecked(line.code) {
                 let above = file.lines[max(0, index - 5)...index]

@@ -17,7 +17,9 @@ import Testing
     ]
 
     @Test func `every marker of unfinished work names an issue`() throws {
-        for line in try SourceFile.swift(in: Self.folders).flatMap(\.lines) where !line.isAllowed {
+        let files = try SourceFile.swift(in: Self.folders).filter { $0.text.has("FIXME") || $0.text.has("TODO") }
+
+        for line in files.flatMap(\.lines) where !line.isAllowed {
             if line.comment.has("FIXME") {
                 Issue.record("\(line): fix it now, or file an issue and refer to it in a to-do marker")
             }
@@ -58,7 +60,7 @@ import Testing
         let single = ["Package.swift", "Makefile", "README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", ".ci/run"]
 
         for path in try SourceFile.paths(in: Self.written) + single.filter(SourceFile.exists) {
-            guard let text = try SourceFile.text(of: path) else { continue }
+            guard let text = try SourceFile.text(of: path), folders.contains(where: text.has) else { continue }
             for (index, line) in text.lines.enumerated() {
                 guard folders.contains(where: line.has) else { continue }
                 guard line.contains(pattern), !line.contains("tidy:allow ") else { continue }

@@ -14,10 +14,11 @@ struct MarkdownPage {
     init(path: String, text: String) {
         self.path = path
         var isFenced = false
-        for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
+        for (index, line) in text.lines.enumerated() {
             if line.hasPrefix("```") { isFenced.toggle() }
             guard !isFenced else { continue }
             if line.hasPrefix("#") { self.addHeading(line.drop { $0 == "#" }.dropFirst()) }
+            guard line.has("](") else { continue }
             for match in line.matches(of: /\]\(([^)\s]+)\)/) { self.addLink(match.1, line: index + 1) }
         }
     }

@@ -16,7 +16,9 @@ import Testing
 
     /// Returns whether a line searches a message for words or for a constant.
     static func searchesMessage(_ line: String) -> Bool {
-        self.searches.filter(line.has).contains { search in
+        guard line.has("("), self.searches.contains(where: line.has) else { return false }
+        guard self.subjects.contains(where: line.lowercased().has) else { return false }
+        return self.searches.filter(line.has).contains { search in
             line.ranges(of: search).contains { range in
                 let receiver = line[..<range.lowerBound].replacing(/\([^()]*\)|\?/, with: "").lowercased()
                 return self.subjects.contains(where: receiver.hasSuffix)

@@ -17,6 +17,7 @@ import Testing
 
         for line in try SourceFile.swift(in: ["Sources", "connectors", "Tests"]).flatMap(\.lines) {
             guard Self.declarations.contains(where: line.code.has) else { continue }
+            guard line.code.has("Abstract") || Self.suffixes.contains(where: line.code.has) else { continue }
             guard let name = line.code.firstMatch(of: declaration)?.1 else { continue }
             guard !line.isAllowed, !Self.terms.contains(String(name)) else { continue }
             let isBanned = Self.suffixes.contains { name.hasSuffix($0) } || name.hasPrefix("Abstract")
@@ -26,8 +27,8 @@ import Testing
 
     @Test func `the name of a test is a sentence`() throws {
         for file in try SourceFile.swift(in: ["Tests", "connectors"]) {
-            for (index, line) in file.lines.enumerated() where line.code.contains("@Test") {
-                let declaration = file.lines[index...].first { $0.code.contains("func ") }
+            for (index, line) in file.lines.enumerated() where line.code.has("@Test") {
+                let declaration = file.lines[index...].first { $0.code.has("func ") }
                 guard let name = declaration?.code.firstMatch(of: /\bfunc +(`[^`]+`|[^ (<]+)/)?.1 else { continue }
                 let isSentence = name.hasPrefix("`") && name.contains(" ")
                 #expect(isSentence, "\(line): write \(name) as a sentence in backticks")

@@ -11,6 +11,7 @@ import Testing
 
     @Test func `no code escapes quotes by character`() throws {
         for file in try SourceFile.swift(in: Ban.everywhere) where !file.path.has("/Tests/") {
+            guard Self.escapesByCharacter(file.text) else { continue }
             for line in file.lines where Self.escapesByCharacter(line.text) && !line.isAllowed {
                 Issue.record("\(line): use asQuotedText, asQuotedName or escaping(_:with:), which work on bytes")
             }

@@ -7,6 +7,10 @@ struct SourceFile: Sendable, CustomStringConvertible {
     let path: String
     let lines: [SourceLine]
 
+    /// The whole text and the code of all lines, with which a rule can skip most files after one search.
+    let text: String
+    let code: String
+
     var description: String { self.path }
 
     /// The repository root.
@@ -75,6 +79,8 @@ struct SourceFile: Sendable, CustomStringConvertible {
     init(path: String, text: String) {
         let source = SourceText(text)
         self.path = path
+        self.text = text
+        self.code = source.code.joined(separator: "\n")
         self.lines = text.lines.enumerated().map { offset, line in
             SourceLine(
                 path: path,

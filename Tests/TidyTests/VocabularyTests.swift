@@ -56,8 +56,7 @@ import Testing
 
     @Test func `no identifier uses a coined word`() throws {
         for file in try SourceFile.swift(in: ["Sources", "connectors"]) {
-            let code = file.lines.map(\.code).joined(separator: "\n")
-            for (part, term) in Self.coinedInNames where code.has(part) {
+            for (part, term) in Self.coinedInNames where file.code.has(part) {
                 Issue.record("\(file): instead of '\(part)' in a name, write '\(term)'")
             }
         }
