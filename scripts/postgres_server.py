@@ -16,7 +16,7 @@ import tempfile
 import time
 import unittest
 from collections.abc import Iterator
-from typing import Any, Self
+from typing import Any, ClassVar, Self
 
 PROGRAMS = pathlib.Path("/usr/lib/postgresql/15/bin")
 PREFIX_18 = (pathlib.Path(__file__).resolve().parent.parent / ".build/postgres-18").resolve()
@@ -83,10 +83,7 @@ class Server:
                 # The server refuses to run as root.
                 shutil.chown(self.folder, "postgres")
                 self.options |= {"user": "postgres", "group": "postgres", "extra_groups": []}
-            creation = ["initdb", "--auth", "trust", "--username", "postgres"]
-            if self.primary:
-                creation = ["pg_basebackup", "--write-recovery-conf", "--checkpoint", "fast", "--dbname", self.primary.url()]
-            subprocess.run([self.programs / creation[0], *creation[1:], "--no-sync", "--pgdata", "data"], check=True, **self.options)
+            self.create()
             (self.folder / "data/pg_hba.conf").write_text(ACCESS)
             resources.callback(self.kill)
             self.start()
@@ -95,6 +92,12 @@ class Server:
 
     def __exit__(self, *_: object) -> None:
         self.resources.close()
+
+    def create(self) -> None:
+        creation = ["initdb", "--auth", "trust", "--username", "postgres"]
+        if self.primary:
+            creation = ["pg_basebackup", "--write-recovery-conf", "--checkpoint", "fast", "--dbname", self.primary.url()]
+        subprocess.run([self.programs / creation[0], *creation[1:], "--no-sync", "--pgdata", "data"], check=True, **self.options)
 
     def start(self) -> None:
         """Starts the server with the current `settings` unless it is running, and waits until it accepts connections."""
@@ -146,3 +149,17 @@ class Server:
         if done.returncode:
             raise RuntimeError(f"PostgreSQL cannot run the script: {done.stderr[-2000:]}")
         return done.stdout.splitlines()
+
+
+class CopiedServer(Server):
+    """A server that starts faster, because only the first of a process runs initdb. All have the same system identifier."""
+
+    templates: ClassVar[dict[int, bytes]] = {}
+
+    def create(self) -> None:
+        assert not self.primary, "a standby is a copy of its primary"
+        if template := self.templates.get(self.version):
+            subprocess.run(["tar", "-xf", "-"], input=template, check=True, **self.options)
+        else:
+            super().create()
+            self.templates[self.version] = subprocess.check_output(["tar", "-cf", "-", "data"], cwd=self.folder)

@@ -7,13 +7,13 @@ import harness
 import nodes
 import pgwire
 import serving
-from postgres_server import Server
+from postgres_server import CopiedServer
 from test_view_changes import OnOneNode
 
 
 class WithDatabase(OnOneNode):
     def setUp(self):
-        self.server = self.enterContext(Server())
+        self.server = self.enterContext(CopiedServer())
         super().setUp()
         for name in "ab":
             self.server.sql(f"CREATE TABLE {name} (id int PRIMARY KEY, v int, w int, day date)")

@@ -12,7 +12,7 @@ import harness
 import nodes
 import pgwire
 from harness import WEIR
-from postgres_server import Server
+from postgres_server import CopiedServer
 from test_view_changes import OnOneNode
 from test_views import WithViews
 
@@ -190,7 +190,7 @@ class Layers(WithTotals):
         self.assertEqual([line.split()[3] for line in lines], ["created"] * 16 + ["refused"])
 
     def test_a_job_writes_the_changes_of_a_view_to_a_database(self):
-        server = self.enterContext(Server())
+        server = self.enterContext(CopiedServer())
         server.sql("CREATE TABLE sums (k int PRIMARY KEY, s bigint)")
         self.submit("sums.sql", f"""CREATE TABLE sums WITH (connector = 'postgres', url = '{server.url()}', table_name = 'sums');
             INSERT INTO sums FROM {self.schema}.totals""", "--checkpoint-interval", "200ms")
@@ -202,7 +202,7 @@ class Layers(WithTotals):
         self.until(lambda: server.sql("SELECT s FROM sums ORDER BY k") == ["6", "200"], "the change arrives")
 
     def test_a_program_receives_each_change_of_a_view_once_across_a_restart(self):
-        server = self.enterContext(Server())
+        server = self.enterContext(CopiedServer())
         server.sql("CREATE TABLE sums (k int PRIMARY KEY, s bigint); CREATE TABLE log (s bigint)")
         self.submit("sums.fl", f"""(define-dataflow sums
             (source totals (stored-table "{self.schema}.totals"))
@@ -220,7 +220,7 @@ class Layers(WithTotals):
         self.until(lambda: server.sql("SELECT s FROM log ORDER BY s") == ["-5", "5", "6", "200"], "each change is logged once")
 
     def test_a_program_copies_the_values_of_a_view_exactly(self):
-        server = self.enterContext(Server())
+        server = self.enterContext(CopiedServer())
         query = """SELECT '2024-01-02 03:04:05.123456+00'::TIMESTAMPTZ AS at, 12345678901234567890.0123456789::NUMERIC(30, 10) AS n,
             '01:02:03.456789'::TIME AS t, INTERVAL '1 month 2 days' AS i, '\\x00ff'::BYTEA AS b, ARRAY[1, 2] AS l"""
         server.sql(f"CREATE TABLE copied AS {query} WITH NO DATA; ALTER TABLE copied ADD PRIMARY KEY (at)")
@@ -365,7 +365,7 @@ class RandomGraphs(WithViews):
             self.seen[name] = matches[0]
 
     def run_model(self, seed):
-        self.random, self.server, self.sql = random.Random(seed), self.enterContext(Server()), self.connect()
+        self.random, self.server, self.sql = random.Random(seed), self.enterContext(CopiedServer()), self.connect()
         self.server.sql("CREATE TABLE accounts (k int PRIMARY KEY, v bigint)")
         self.sql.run(f"CREATE TABLE accounts WITH (connector = 'postgres-cdc', url = '{self.server.url()}', table_name = 'accounts')")
         self.states, self.definitions, self.seen = [{}], {}, collections.Counter()
