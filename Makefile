@@ -277,7 +277,7 @@ verify:          ## Run the CI checks: make test, linters, 80 s of simulation, a
 # The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
 # The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
 REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
-	sql-process health separate-disks unusable-nodes tolerated-faults)
+	sql-process health separate-disks unusable-nodes tolerated-faults kept-output)
 SERIAL_PARTS := connectors jobs soak
 PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
 	verify-life verify-compatibility check-sql-clients
@@ -335,7 +335,7 @@ verify-remainder: $(REMAINDER) verify-sql-crashes verify-changes-memory
 $(REMAINDER) verify-sql-crashes verify-changes-memory: build test-broker
 
 verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes verify-separate-disks \
-		verify-unusable-nodes verify-tolerated-faults:
+		verify-unusable-nodes verify-tolerated-faults verify-kept-output:
 	$(LONG_TESTS) -k test_$(subst -,_,$(@:verify-%=%))
 
 verify-sql-process:
