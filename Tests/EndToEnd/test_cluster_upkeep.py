@@ -103,6 +103,12 @@ class Restarts(WithFolder):
 
 
 class Credentials(WithFolder):
+    def test_a_name_that_resembles_a_loopback_address_needs_credentials(self):
+        done = subprocess.run([WEIR, "node", "--data", self.folder / "node", "--listen", "127.localhost:0", "--http", "127.0.0.1:0"],
+                              capture_output=True, text=True, timeout=WAIT_SECONDS)
+
+        self.assertIn("--insecure", done.stderr)
+
     def test_a_key_that_does_not_match_its_certificate_is_named(self):
         own, other = self.folder / "own", self.folder / "other"
         for directory in own, other:

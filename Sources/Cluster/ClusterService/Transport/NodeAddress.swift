@@ -33,6 +33,7 @@ package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Whether this is a loopback address, which is reachable only from this machine.
     package var isLoopback: Bool {
-        self.host == "localhost" || self.host == "::1" || self.host.hasPrefix("127.")
+        self.host == "localhost" || self.host == "::1"
+            || self.host.hasPrefix("127.") && self.host.allSatisfy("0123456789.".contains)
     }
 }
