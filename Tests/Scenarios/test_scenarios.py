@@ -59,6 +59,8 @@ class Streams(unittest.TestCase):
         DIVIDED_COPY, "share-written", "processes 2+killWorkers")
     test_windows_in_a_bucket_survive_a_power_failure = scenario("local sql window topic bucket 1", "cutPower")
     test_a_blocked_partition_does_not_disturb_the_order = scenario(DIVIDED_COPY, "blockPartition")
+    test_a_pause_of_the_manager_uses_no_restart = scenario("job fl count topic topic 1", "pauseNodes")
+    test_a_stream_continues_across_an_upgrade = scenario("job sql copy topic topic 2", "killWorkers", "upgrade", "killWorkers")
     test_a_full_disk_loses_nothing = scenario(COUNT, "fillDisk")
     test_lost_responses_repeat_nothing = scenario(COUNT, "loseResponses")
     test_an_outage_is_named_until_it_ends = scenario(COUNT, "watchOutage")

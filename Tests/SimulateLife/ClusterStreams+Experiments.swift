@@ -17,6 +17,7 @@ extension ClusterStreams {
         case .restoreBackup: self.restoreBackup()
         case .slowClock: self.slowClock(of: job, &random)
         case .endSplit: self.endSplit(&random)
+        case .pauseNodes: self.pauseNodes(under: job, &random)
         case .fenceLate: self.fenceLate()
         case .recreateOutput:
             self.life.hasEnded = true

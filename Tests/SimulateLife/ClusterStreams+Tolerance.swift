@@ -46,6 +46,23 @@ extension ClusterStreams {
         self.expectRunning(workers, "a late request to fence restarts no healthy job")
     }
 
+    /// Freezes the nodes, but not their workers, until the leases of those have expired.
+    func pauseNodes(under job: JobDocument, _ random: inout SplitMix64) {
+        let nodes = self.life.hosts.processes("node")
+        for node in nodes { self.world.kernel.setFrozen(node, true) }
+        self.world.pause(random.next(in: 7_000..<14_000))
+        for node in nodes { self.world.kernel.setFrozen(node, false) }
+        self.expectOutput("a job continues after a pause of its manager")
+        let times = [job, self.cluster.job(job.id)].map {
+            $0?.restarts?.reasons.filter(\.isFailure).map(\.lastAt).max() ?? 0
+        }
+        guard times[1] > times[0] else { return }
+        self.world.violate(
+            "a pause of the manager is no failure of its job",
+            self.cluster.job(job.id)?.restarts.json ?? ""
+        )
+    }
+
     private func expectOutput(_ rule: String) {
         // Eight more bursts usually complete a window that started after the fault.
         let burst = self.life.feed.burst + 8

@@ -16,7 +16,7 @@ enum EventKind: String, CaseIterable {
     // Experiments, which run alone on a healthy pipeline, and therefore have stricter expectations.
     case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
     case lastingBrokenLink, lastingFullDisk, lastingLostRoute, drainNode, loseMember
-    case slowClock, endSplit, fenceLate
+    case slowClock, endSplit, fenceLate, pauseNodes
 
     // Experiments after which a pipeline does not continue.
     case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
@@ -136,7 +136,7 @@ struct LifePlan: CustomStringConvertible {
         case .job:
             [
                 .watchOutage, .restartInOutage, .watchRestart, .crowdMemory, .restoreBackup, .slowClock, .endSplit,
-                .fenceLate,
+                .fenceLate, .pauseNodes,
             ] + (self.sink == .topic && self.language == .sql ? [.renameSink, .renameSink] : [])
         case .views: [.watchOutage, .restartInOutage]
         }

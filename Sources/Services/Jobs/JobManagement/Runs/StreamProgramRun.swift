@@ -192,6 +192,11 @@ final class StreamProgramRun: ManagedRun {
         self.avoidNodes(&runState)
         while !runState.isOver, self.state.withLock({ !$0.isAbandoned }) {
             let now = Int64(self.clock.now / .milliseconds(1))
+            if .milliseconds(now - runState.aliveAt) >= FailureTimeouts.workerLease
+                - .milliseconds(Self.aliveMilliseconds)
+            {
+                self.step(.lapsed(manager: self.workers.id, now: now), &runState)
+            }
             self.step(.tick(now: now), &runState)
             self.updateNodes(at: self.workers.nodes, &runState)
             self.avoidNodes(&runState)

@@ -12,6 +12,8 @@ package struct StreamSupervisor: Sendable {
     package enum Input: Hashable, Sendable {
         /// The monotonic time in milliseconds, passed as the first input and then several times a second.
         case tick(now: Int64)
+        /// The manager has not run for as long as its worker waits for it; this input precedes the next tick.
+        case lapsed(manager: ReplicaID, now: Int64)
         /// The nodes that are up, in ascending order.
         ///
         /// Nodes that lack the program's required labels or input are used only for checkpoint replicas.
@@ -122,6 +124,9 @@ package struct StreamSupervisor: Sendable {
     /// The program's report of its last failure, or nil if its worker was lost without one.
     private var failureDetail: String?
     private var lastMessageAt: Int64 = 0
+
+    /// The time until which the exit of the worker is attributed to a pause of its manager.
+    private var lapse: (manager: ReplicaID, until: Int64)?
     private var hasConnected = false
     private var stoppingSince: Int64?
 
@@ -168,6 +173,9 @@ package struct StreamSupervisor: Sendable {
         case .tick(let now):
             self.now = now
             return self.checkTimes() + self.placeIfDue()
+        case .lapsed(let manager, let now):
+            (self.lapse, self.lastMessageAt) = ((manager, now + self.configuration.silenceTimeout), now)
+            return []
         case .present(let nodes, let lacking):
             self.lacking = lacking
             var effects = self.follow(self.replicator.present(nodes))
@@ -190,6 +198,13 @@ package struct StreamSupervisor: Sendable {
         case .logged(let checkpoint, let isCommitted): return self.logged(checkpoint, isCommitted)
         case .workerEnded(let incarnation, let how, let isNodeLost):
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
+            if let lapse = self.lapse.take(), self.now <= lapse.until, !isNodeLost {
+                self.isLastNodeFit = true
+                return self.lose(
+                    "node \(lapse.manager.node), which manages it, was paused or overloaded",
+                    isNodeLost: true
+                )
+            }
             let hasReturned = self.returnedAt.map { self.now - $0 < self.configuration.returnInterval } ?? false
             // The exit of a worker may be reported before the failure of its program.
             if self.hasOutage, self.refusal == nil, !self.isFirstStart, self.stoppingSince == nil {
@@ -397,6 +412,7 @@ package struct StreamSupervisor: Sendable {
 
     private mutating func launch(on node: ReplicaID) -> [Effect] {
         self.incarnation += 1
+        self.lapse = nil
         self.phase = .running(node)
         self.placedAt = self.now
         self.lastNode = node
