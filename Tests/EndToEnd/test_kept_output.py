@@ -139,6 +139,18 @@ class KeptOutput(topic_streams.WithTopics):
         serving.eventually(lambda: list(self.folder.glob("copy/copy/checkpoint-[2-9]?*")), "twenty checkpoints complete")
         self.assertIn("equal", self.verify())
 
+    def test_the_output_of_a_growing_file_is_delivered_promptly(self):
+        (path := self.folder / "events").write_text("")
+        self.start("copy", f"""(define-stream-processor copy :source (distributed-files "{path}" :format 'json :follow true)
+          :time :ts :sink (kafka-topic "clean" :exactly-once true) (filter :ts))""", "--state", "copy")
+
+        def grow():
+            with path.open("a") as file:
+                file.write(f'{{"ts": {topic_streams.now()}}}\n')
+            return list(self.folder.glob("copy/copy/checkpoint-[3-9]?*"))
+
+        serving.eventually(grow, "thirty checkpoints complete")
+
     def test_a_recorded_savepoint_delivers_it(self):
         if os.environ.get("WEIR_RECORD"):
             self.stop()

@@ -61,7 +61,8 @@ extension StreamRunner {
             }
             start += Self.followUpMilliseconds
         }
-        guard self.job.counters.advance(ofSplits: self.splitCount) == .caughtUp,
+        // A followed file that keeps growing is read to its end, but never counts as caught up.
+        guard self.job.counters.advance(ofSplits: self.splitCount) == .caughtUp || self.worker.unreadTime == .max,
             self.job.counters.lagRecords ?? 0 < CheckpointPace.backlogLimit
         else { return nil }
         start = max(start, self.heldUntil)
