@@ -146,7 +146,9 @@ struct JobDocumentReport {
         let name = PlainText.line(job.name)
         let output = PlainText.line(job.output)
         let records = "\(job.outputRecords) \(job.outputRecords == 1 ? "record" : "records")"
-        var text = "  \(name): \(job.state), \(records)\(output.isEmpty ? "" : " in " + output), \(job.seconds) s"
+        // The records of a failed job may not have been committed.
+        let place = output.isEmpty ? "" : (job.state == "failed" ? " for " : " in ") + output
+        var text = "  \(name): \(job.state), \(records)\(place), \(job.seconds) s"
         guard let count = job.rejectedRecords, count > 0 else { return text }
         text += "\n  \(name): \(count) \(count == 1 ? "record was" : "records were") rejected, for example:"
         for example in job.rejectedExamples ?? [] { text += "\n    \(PlainText.line(example))" }

@@ -142,7 +142,10 @@ final class TableReplay {
             splits = try known.map { end in
                 let title = source.title(ofSplit: end.name)
                 guard let split = byTitle[title], seen.insert(title).inserted else {
-                    throw self.failure("'\(title)' has been removed or replaced")
+                    let isRemote = source.capabilities.followsFiles && NodePath(title) != nil
+                    throw self.failure(
+                        "'\(title)' \(isRemote ? "is on the disk of a node, which this command cannot read" : "has been removed or replaced")"
+                    )
                 }
                 return split
             }

@@ -83,7 +83,7 @@ extension DeliveryRecovery.Refusal {
         case .markerMissing(let recorded):
             "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
                 + "the offsets of idle groups, the table was dropped and created again, or this is a different "
-                + "cluster or store, or a restored database; pass --allow-duplicates to continue without it"
+                + "topic, cluster or store, or a restored database; pass --allow-duplicates to continue without it"
         case .keptOutput(let sink):
             "cannot resume: checkpoint \(number) keeps output for the sink \(sink), which has been removed or changed; run "
                 + "the earlier program until it has caught up\(isOnCluster ? "" : ", or pass --allow-drop to discard it")"
