@@ -20,6 +20,15 @@ import Testing
         #expect(fitness.escapable(addresses: []).isEmpty)
     }
 
+    @Test func `a manager with a full disk passes a batch job to a voter that is not drained`() {
+        var fitness = NodeFitness(manager: Self.nodes[0])
+        fitness.drained = [2]
+
+        fitness.noteDisks([Self.nodes[0]: NodeProbe(canWrite: false), Self.nodes[2]: NodeProbe(canWrite: true)], at: 0)
+
+        #expect(fitness.succession(addresses: [], voters: Self.nodes)?.node == Self.nodes[2])
+    }
+
     @Test func `a program that has moved occupies a slot only on its new node`() {
         let slots = Dictionary(uniqueKeysWithValues: Self.nodes.map { ($0, 2) })
 

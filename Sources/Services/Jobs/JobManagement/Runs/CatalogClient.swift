@@ -54,6 +54,7 @@ package struct CatalogClient {
         }
         // A node that was restarted or partitioned may have an outdated catalog.
         guard let known = self.read(), known.epoch == job.epoch,
+            known.manager != JobCatalog.unfitManager || workers.monitor.report.isLeader,
             let epoch = self.command(.begin(job.id), whileWanted: isWanted)
         else { return nil }
         let manager = workers.id

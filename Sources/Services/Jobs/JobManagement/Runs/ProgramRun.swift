@@ -291,7 +291,7 @@ final class ProgramRun: ManagedRun {
     private static let releaseLimit: Int = 3
     private static let transferMilliseconds: Int64 = 1_000
 
-    /// Releases the job to a new leader if this node, which lists its input and commits its output, lacks a route.
+    /// Releases the job to a new leader if this node, which lists its input and commits its output, is unusable.
     private func releaseIfUnfit(_ epoch: UInt64) -> Bool {
         let monitor = self.workers.monitor
         guard self.streams == nil, !self.isOnTrial, self.job.runCount < Self.releaseLimit,

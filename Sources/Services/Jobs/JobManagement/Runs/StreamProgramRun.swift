@@ -229,7 +229,7 @@ final class StreamProgramRun: ManagedRun {
 
     private func showSituation(_ runState: RunState) {
         let unplaced = self.workers.want(of: self.id).map { "; a worker is waiting for \($0)" } ?? ""
-        let faults = runState.avoided.values.sorted().map { "; \($0)" }.joined()
+        let faults = Set(runState.avoided.values).sorted().map { "; \($0)" }.joined()
         self.state.withLock { state in
             state.situation = (runState.locality.want ?? runState.supervisor.situation) + unplaced + faults
             if let want = runState.locality.want { state.reports.note([], [.waiting("the job \(want)")]) }
@@ -262,7 +262,8 @@ final class StreamProgramRun: ManagedRun {
             home: runState.supervisor.place ?? runState.supervisor.lastNode,
             addresses: self.state.withLock { $0.reports.addresses },
             usesLinks: self.program.settings.workerCount ?? 1 > 1,
-            followsLeader: self.isView
+            needsAllLinks: self.isView
+                || runState.locality.readers != nil && !fitness.active.isEmpty && self.doubtedAddresses != nil
         )
         runState.supervisor.lacksStartPositions =
             !runState.avoided.isEmpty && self.state.withLock { $0.reports.lacksStartPositions }

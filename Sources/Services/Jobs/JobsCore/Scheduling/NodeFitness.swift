@@ -161,13 +161,11 @@ package struct NodeFitness: Sendable {
         }
     }
 
-    /// Returns the manager's own lack of a route to one of `addresses`, and a voter that can manage the job instead.
+    /// Returns the manager's own full disk or lost route to one of `addresses`, and a voter that can replace it.
     package func succession(addresses: [String], voters: [ReplicaID]) -> (fault: NodeFault, node: ReplicaID)? {
         let faulty = self.active.flatMap(\.nodes)
-        guard
-            let fault = addresses.map({ NodeFault.route(self.manager, address: $0) }).first(
-                where: self.active.contains
-            ),
+        let own: [NodeFault] = [.disk(self.manager)] + addresses.map { .route(self.manager, address: $0) }
+        guard let fault = own.first(where: self.active.contains),
             let node = voters.first(where: { !faulty.contains($0) && !self.drained.contains($0.node) })
         else { return nil }
         return (fault, node)
@@ -196,13 +194,13 @@ package struct NodeFitness: Sendable {
     /// Returns the nodes that a job avoids, which are never all of `nodes`.
     ///
     /// `addresses` are the job's external systems. A job with several workers avoids the end of a broken link that is
-    /// not its `home`. A view's workers follow the leaders of several groups, so they avoid both ends.
+    /// not its `home`. The readers of views and of other nodes' files need all links, so they avoid both ends.
     package func avoided(
         among nodes: [ReplicaID],
         home: ReplicaID? = nil,
         addresses: [String] = [],
         usesLinks: Bool = true,
-        followsLeader: Bool = false
+        needsAllLinks: Bool = false
     ) -> [ReplicaID: NodeFault] {
         var avoided: [ReplicaID: NodeFault] = [:]
         let drains: [NodeFault] = nodes.filter { self.drained.contains($0.node) }.map { .drained($0) }
@@ -211,13 +209,13 @@ package struct NodeFitness: Sendable {
             for fault in faults where fault.nodes.allSatisfy({ nodes.contains($0) && wider[$0] == nil }) {
                 switch fault {
                 case .route(_, let address) where !addresses.contains(address): break
-                case .link(let first, let second) where followsLeader && wider.count + 2 < nodes.count:
+                case .link(let first, let second) where needsAllLinks && wider.count + 2 < nodes.count:
                     (wider[first], wider[second]) = (fault, fault)
                 case .link(let first, let second): if usesLinks { wider[second == home ? first : second] = fault }
                 default: wider[fault.nodes[0]] = fault
                 }
             }
-            for case .silent(let node, let manager) in faults where followsLeader && !nodes.contains(node) {
+            for case .silent(let node, let manager) in faults where needsAllLinks && !nodes.contains(node) {
                 if wider.count + 1 < nodes.count { wider[manager] = .silent(node, manager: manager) }
             }
             if wider.count < nodes.count { avoided = wider }
@@ -251,7 +249,7 @@ package struct FitnessReport: Codable, Sendable {
 extension NodeFitness {
     package func report(isLeader: Bool) -> FitnessReport {
         var report = FitnessReport(isLeader: isLeader, drained: self.drained, silent: self.silent.map(\.node))
-        for (faults, suffix) in [(self.active, ""), (self.recent, " (not in the latest probe)")] {
+        for (faults, suffix) in [(self.active, ""), (self.recent, " (in an earlier probe)")] {
             for fault in faults {
                 for node in fault.nodes { report.problems[node.node, default: []].append("\(fault)\(suffix)") }
             }
