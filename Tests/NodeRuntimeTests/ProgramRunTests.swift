@@ -32,9 +32,9 @@ import Testing
         let workers = ClusterWorkers(
             node: node,
             id: await node.id,
-            host: "127.0.0.1",
             stateDirectory: directory,
-            logs: WorkerLogs()
+            logs: WorkerLogs(),
+            traces: NodeTraces(entropy: SystemEntropy())
         )
 
         let remains = Remains(run: try await Self.end(of: job, node, workers))
@@ -78,10 +78,8 @@ import Testing
             connectors: { _ in ConnectorCatalog.standard },
             checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
         )
-        let traces = NodeTraces(entropy: SystemEntropy())
         let run = ProgramRun(
             job,
-            node: node,
             runner: NodeProgramRunner(
                 node: node,
                 data: try LocalDataLog(),
@@ -89,8 +87,7 @@ import Testing
                 runtime: runtime,
                 serving: nil
             ),
-            workers: workers,
-            traces: traces
+            workers: workers
         )
         let thread = try WorkThread(name: "run")
         await withCheckedContinuation { ended in
