@@ -157,6 +157,16 @@ class NamedTimers(WithEvents):
         self.assertIn("more than 1000 named timers", done.stderr)
 
 
+class RefusedState(WithEvents):
+    def test_a_caught_error_of_set_state_leaves_the_state_unchanged(self):
+        lines = self.printed(f"""(define-stream-processor keep :source {self.events([{"ts": START}] * 3)} :time :ts
+            (process :ts (on-event (lambda (event)
+              (emit (str (or state 0)))
+              (set-state (inc (or state 0)))
+              (try (set-state [1 (lambda () event)]) (catch error nil))))))""")
+        self.assertEqual(lines, ["0", "1", "2"])
+
+
 class NilKeys(WithEvents):
     RECORDS = ({"id": "a", "n": 1}, {"n": 2}, {"id": "a", "n": 3}, {"id": None, "n": 4}, {"n": 5}, {"id": [[None]], "n": 6})
 

@@ -60,6 +60,19 @@ import Testing
         #expect(result.outcome.description == "[[0 1 2 3] [10 11 12 13] [20 21 22 23] [30 31 32 33]]")
     }
 
+    @Test func `a loop that searches a map can be cancelled`() throws {
+        let (program, function, _) = try MachineRunner.compileMap(
+            "(lambda (line) (for (i (range 1000000)) (get {1 2} i)) nil)"
+        )
+        var machine = Machine(program: program, host: MachineTestHost())
+        machine.stop { true }
+
+        do throws(EvaluationError) {
+            _ = try machine.call(function, .nil)
+            Issue.record("the loop has finished")
+        } catch { #expect(error.code == .cancelled) }
+    }
+
     @Test func `a string grows in place`() {
         let program = "(count (reduce (lambda (a i) (str a \"0123456789\")) \"\" (range 20000)))"
 

@@ -198,7 +198,7 @@ extension Workspace {
         var walk = ValueWalk(stepsLeft: self.allStepsLeft)
         do throws(ValueWalkError) {
             let result = try table.insert(value, walk: &walk)
-            self.allStepsLeft = walk.stepsLeft
+            self.charge(walk)
             if table.byteCount > self.limits.memoryBytes { throw ValueWalkError.tooLarge }
             return result
         } catch {

@@ -83,7 +83,7 @@ extension Workspace {
             }
         }
         if let failure { throw self.failure(failure, builtin) }
-        self.allStepsLeft = walk.stepsLeft
+        self.charge(walk)
         let list = try self.makeElements(count)
         for (index, source) in order.enumerated() { list[index] = elements[source] }
         return Value(.list, of: list)

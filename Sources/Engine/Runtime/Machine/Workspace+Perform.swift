@@ -102,7 +102,7 @@ extension Workspace {
         } catch {
             throw self.failure(error, builtin)
         }
-        self.allStepsLeft = walk.stepsLeft
+        self.charge(walk)
     }
 
     private mutating func writeJSON(_ value: Value) throws(Code) {
@@ -112,7 +112,7 @@ extension Workspace {
         } catch {
             throw self.failure(error, .toJSON)
         }
-        self.allStepsLeft = json.walk.stepsLeft
+        self.charge(json.walk)
     }
 
     private mutating func parseJSON(_ value: Value) throws(Code) -> Value {

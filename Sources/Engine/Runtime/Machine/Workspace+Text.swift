@@ -75,7 +75,7 @@ extension Workspace {
         } catch {
             throw self.failure(error, builtin)
         }
-        self.allStepsLeft = text.walk.stepsLeft
+        self.charge(text.walk)
     }
 
     private mutating func str(_ arguments: Elements) throws(Code) -> Value {

@@ -60,6 +60,10 @@ package struct Workspace: ~Copyable {
     @inline(__always)
     mutating func countUnchecked(_ steps: Int = 1) { self.stepsLeft &-= steps }
 
+    /// Deducts the steps of a traversal within the current slice, so that the check for cancellation is not postponed.
+    @inline(__always)
+    mutating func charge(_ walk: ValueWalk) { self.countUnchecked(self.allStepsLeft &- walk.stepsLeft) }
+
     /// Starts the next slice of steps.
     @inline(never)
     mutating func refill() throws(Code) {
@@ -113,7 +117,7 @@ package struct Workspace: ~Copyable {
         var walk = ValueWalk(stepsLeft: self.allStepsLeft)
         do throws(ValueWalkError) {
             let result = try body(&walk)
-            self.allStepsLeft = walk.stepsLeft
+            self.charge(walk)
             return result
         } catch {
             throw self.failure(error, builtin)

@@ -42,6 +42,9 @@ struct ProcessHost: ~Copyable, MachineHost {
     private var kept: Bytes?
     private(set) var change = Change.none
     private(set) var written = ByteBuffer()
+
+    /// The buffer in which a new state is encoded, so that a failure leaves ``written`` unchanged.
+    private var encoding = ByteBuffer()
     private(set) var timers: [Int64] = []
     private(set) var namedChanges = NamedTimerChanges()
     private var timersLeft = 0
@@ -166,21 +169,22 @@ struct ProcessHost: ~Copyable, MachineHost {
             self.change = .removed
             return
         }
-        self.written.removeAll(capacityLimit: ProcessLimits.stateBytes)
-        self.change = .set
+        self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
         do {
-            try ValueCodec.encode(value, into: &self.written)
+            try ValueCodec.encode(value, into: &self.encoding)
         } catch {
             throw EvaluationError(
                 error.code(operation: "set-state", expected: "a value that can be stored"),
                 at: range
             )
         }
-        guard self.written.count <= ProcessLimits.stateBytes else {
-            let reason = "the state of one key would take \(self.written.count) bytes, but the limit is "
+        guard self.encoding.count <= ProcessLimits.stateBytes else {
+            let reason = "the state of one key would take \(self.encoding.count) bytes, but the limit is "
             let limit = "\(ProcessLimits.stateBytes): store less per key, or split the key"
             throw EvaluationError(.invalidArgument(operation: "set-state", reason: reason + limit), at: range)
         }
+        swap(&self.encoding, &self.written)
+        self.change = .set
     }
 
     private mutating func setTimer(_ value: Value, name: Value?, at range: SourceRange) throws(EvaluationError) {
