@@ -139,3 +139,33 @@ class Drain(WithStream):
             self.weir("nodes", "--drain", str(other))
         eventually(lambda: self.job(self.stream)["workers"] == [home], "the stream returns")
         self.check_output()
+
+
+@harness.long_test
+class BrokenLinkToStore(WithStream):
+    TO_MAP = '(define-stream-processor last :source (kafka-topic "in") :sink (distributed-map "last") (key-by :n))'
+
+    def test_a_stream_writes_to_a_map_through_a_third_node(self):
+        self.evaluate('(put! (distributed-map "other") 1 1)')
+        leader = next(group["leader"] for group in self.nodes[0].status()["groups"] if group["name"] == ".data")
+        home, third = {1, 2, 3} - {leader}
+        # Commands go to the first node, which must reach both others.
+        self.nodes = sorted(self.nodes, key=lambda node: node.number != third)
+        for number in leader, third:
+            self.weir("nodes", "--drain", str(number))
+        broker.create_topic(self.broker, "in", 1)
+        producer = librdkafka.Producer(self.broker)
+
+        def check(n):
+            producer.send("in", 0, {"n": n})
+            producer.flush()
+            eventually(lambda: self.evaluate(f'(:n (get (distributed-map "last") {n}))') == str(n), f"record {n} arrives")
+
+        job = self.submit("last.fl", self.TO_MAP, "-D", f"kafka.brokers={self.broker}", "--checkpoint-interval", "1s")
+        check(1)
+        eventually(lambda: self.job(job).get("workers") == [home], "the stream runs beside a follower")
+
+        self.hosts.drop(home, leader)
+        self.hosts.drop(leader, home)
+
+        check(2)

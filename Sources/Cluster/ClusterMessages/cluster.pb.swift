@@ -994,6 +994,7 @@ package struct Weir_Cluster_GroupCall: ProtobufMessage {
         get { if case .query(let value)? = self.request { value } else { [] } }
         set { self.request = .query(newValue) }
     }
+    package var needsRelay: Bool = false
 
     package init() {}
 
@@ -1003,6 +1004,7 @@ package struct Weir_Cluster_GroupCall: ProtobufMessage {
         case 18: self.group = try reader.readString()
         case 26: self.command = try reader.readBytes()
         case 34: self.query = try reader.readBytes()
+        case 40: self.needsRelay = try reader.readVarint() != 0
         default: return false
         }
         return true
@@ -1013,6 +1015,7 @@ package struct Weir_Cluster_GroupCall: ProtobufMessage {
         if self.group != "" { writer.write(string: self.group, tag: 18) }
         if case .command(let value)? = self.request { writer.write(bytes: value, tag: 26) }
         if case .query(let value)? = self.request { writer.write(bytes: value, tag: 34) }
+        if self.needsRelay != false { writer.write(varint: self.needsRelay ? 1 : 0, tag: 40) }
     }
 }
 

@@ -30,6 +30,9 @@ struct Call {
     let request: GroupRequest
     let caller: Caller
     let deadline: Int64
+
+    /// Whether the call may reach the leader through a third node.
+    let allowsRelay: Bool
     var place = Place.waiting
 
     /// The current leader, as reported by a node that is not the leader.

@@ -30,16 +30,18 @@ extension ClusterNode {
 
     /// Sends a request like ``call(_:group:)``, but passes the result to a completion handler.
     ///
-    /// `give` is called once, on the node's event loop.
+    /// `give` is called once, on the node's event loop. With `allowsRelay`, the call succeeds even if the link to the
+    /// leader is broken, in which case the local replica does not receive its effect.
     package func call(
         _ request: GroupRequest,
         group: String,
+        allowsRelay: Bool = false,
         _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void
-    ) { self.begin(request, group: group, caller: .thread(give)) }
+    ) { self.begin(request, group: group, caller: .thread(give), allowsRelay: allowsRelay) }
 
-    private func begin(_ request: GroupRequest, group: String, caller: Call.Caller) {
+    private func begin(_ request: GroupRequest, group: String, caller: Call.Caller, allowsRelay: Bool = false) {
         let deadline = self.now + self.configuration.callTimeout
-        let call = Call(group: group, request: request, caller: caller, deadline: deadline)
+        let call = Call(group: group, request: request, caller: caller, deadline: deadline, allowsRelay: allowsRelay)
         guard !self.isStopped else { return self.reply(call, .failure(.unavailable(group: group))) }
         if case .command(let bytes) = request, bytes.count > Frame.commandBytesLimit {
             let most = "the limit is \(Frame.commandBytesLimit >> 20) MiB per write; split it into smaller writes"
@@ -65,26 +67,47 @@ extension ClusterNode {
             return
         }
         if case .node(let caller, _) = call.caller {
-            // A call is never forwarded a second time, so the originating node must look for the leader itself.
+            if call.allowsRelay, let leader = host?.replica?.leader, leader != caller, self.isConnected(to: leader) {
+                return self.forward(call, number, to: leader)
+            }
+            // The originating node must look for the leader itself.
             return self.finish(number, notLeader: host?.replica?.leader, to: caller)
         }
         let leader = call.hint ?? host?.replica?.leader ?? self.someMember(of: call.group)
         self.calls.hint(number, nil)
+        if call.allowsRelay, let leader, self.links[leader]?.isBroken == true, let relay = self.someConnectedVoter() {
+            return self.forward(call, number, to: relay, needsRelay: true)
+        }
         let isReachable = leader.map { self.links[$0]?.isBackingOff(at: self.now) != true } ?? false
         guard let leader, isReachable, leader != self.id, self.addresses[leader] != nil else {
             self.calls.place(number, .waiting)
             self.calls.waiting.append(number)
             return
         }
-        self.calls.place(number, .sent(to: leader))
+        self.forward(call, number, to: leader)
+    }
+
+    private func isConnected(to node: ReplicaID) -> Bool {
+        if case .open? = self.links[node]?.state { !self.unreachable.contains(node) } else { false }
+    }
+
+    private func someConnectedVoter() -> ReplicaID? {
+        let voters: [ReplicaID] = self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
+        let candidates: [ReplicaID] = voters.filter { self.isConnected(to: $0) }
+        return candidates.isEmpty ? nil : candidates[self.random.next(in: 0..<candidates.count)]
+    }
+
+    private func forward(_ call: Call, _ number: UInt64, to node: ReplicaID, needsRelay: Bool = false) {
+        self.calls.place(number, .sent(to: node))
         var message = Weir_Cluster_GroupCall()
+        message.needsRelay = needsRelay
         message.id = number
         message.group = call.group
         switch call.request {
         case .command(let bytes): message.command = .init(bytes)
         case .query(let bytes): message.query = .init(bytes)
         }
-        self.send(.call(message), to: leader)
+        self.send(.call(message), to: node)
         self.scheduleFlush()
     }
 
@@ -187,12 +210,14 @@ extension ClusterNode {
     // MARK: Other nodes
 
     func take(_ message: Weir_Cluster_GroupCall, from node: ReplicaID) {
-        let caller = Call.Caller.node(node, number: message.id)
+        let request: GroupRequest
         switch message.request {
-        case .command(let bytes): self.begin(.command(Array(bytes)), group: message.group, caller: caller)
-        case .query(let bytes): self.begin(.query(Array(bytes)), group: message.group, caller: caller)
-        case nil: break
+        case .command(let bytes): request = .command(Array(bytes))
+        case .query(let bytes): request = .query(Array(bytes))
+        case nil: return
         }
+        let caller = Call.Caller.node(node, number: message.id)
+        self.begin(request, group: message.group, caller: caller, allowsRelay: message.needsRelay)
     }
 
     func take(_ reply: Weir_Cluster_GroupReply, from node: ReplicaID) {

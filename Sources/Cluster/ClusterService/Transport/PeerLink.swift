@@ -44,6 +44,9 @@ final class PeerLink {
     private var pause = PeerLink.pauseMinimum
     private var isDirty = false
 
+    /// Whether the latest attempt to connect has failed.
+    private(set) var isBroken: Bool = false
+
     /// The initial delay in milliseconds between connection attempts.
     ///
     /// It doubles after each failure.
@@ -100,10 +103,12 @@ final class PeerLink {
     }
 
     func handle(_ event: Event, now: Int64) {
+        if case .failed = event { self.isBroken = true }
         switch event {
         case .connected(let channel):
             guard case .connecting(let waiting) = self.state else { return }
             self.state = .open(channel)
+            self.isBroken = false
             self.pause = Self.pauseMinimum
             for message in waiting { _ = self.send(message, now: now) }
             self.flush()

@@ -144,7 +144,7 @@ package final class ClusterDataLog: DataLog, NodeService {
             if form >= DataCommand.clockForm { batch.clock = Self.clock(of: node) }
             let requests = left.prefix { batch.add($0.command) }
             left = left.dropFirst(requests.count)
-            node.call(.command(batch.encoded), group: Self.group) { [batch] result in
+            node.call(.command(batch.encoded), group: Self.group, allowsRelay: true) { [batch] result in
                 let outcomes = result.map { batch.outcomes(in: $0) }
                 for (place, request) in requests.enumerated() {
                     let outcome = outcomes.map { $0[place] }
@@ -216,7 +216,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     package func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void) {
         self.node.post { node in
             guard node.directory.groups[Self.group] == nil else {
-                return node.call(.query(query.encoded), group: Self.group, give)
+                return node.call(.query(query.encoded), group: Self.group, allowsRelay: true, give)
             }
             // A node that has just started does not know yet which groups exist. tidy:allow bridges from the event loop
             Task {
@@ -224,7 +224,7 @@ package final class ClusterDataLog: DataLog, NodeService {
                     guard try await node.hasGroup(Self.group) else {
                         return give(.success(DataStore().reply(query.encoded)))
                     }
-                    node.post { $0.call(.query(query.encoded), group: Self.group, give) }
+                    node.post { $0.call(.query(query.encoded), group: Self.group, allowsRelay: true, give) }
                 } catch {
                     give(.failure(error))
                 }
