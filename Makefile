@@ -16,7 +16,7 @@ SEED   ?= 0
 SEEDS  ?= 10000
 BUG    ?=
 JOB    ?= word-count
-KIND   ?= both
+KIND   ?= all
 KILLS  ?= 200
 LIVES  ?= 100
 SOAK_SECONDS ?= 3600
@@ -196,6 +196,11 @@ check-avro: build sql-tools ## Compare the Avro reader and writer with fastavro 
 
 bench-avro: build sql-tools ## Benchmark a query over Avro files against fastavro and against JSON
 	$(SQL_PYTHON) scripts/bench-avro $(WEIR)
+
+.PHONY: bench-programs
+bench-programs: build ## Compare FluentAI jobs with the same logic in Java (FILTER=kmeans selects jobs)
+	@scripts/setup --java
+	scripts/bench-programs $(WEIR) --filter '$(FILTER)'
 
 .PHONY: bench-s3
 bench-s3: build sql-tools ## Benchmark reads from an S3 server on the loopback interface (FILTER=scan selects rows)
@@ -527,7 +532,7 @@ bench-scale: build simulator ## Measure joins, failure detection and idle costs 
 bench-eventual: build ## Benchmark calls per second on eventually consistent data, and the idle cost of a large map
 	scripts/bench-eventual $(WEIR)
 
-oracle: setup    ## Compare interpreter, VM and kernels on generated programs (PROGRAMS=100000 SEED=0 KIND=programs or maps, STRESS=1)
+oracle: setup    ## Compare interpreter, VM, native code and kernels on generated programs (PROGRAMS=100000 SEED=0 KIND=programs, maps or loops, STRESS=1)
 	$(BUILD) --product oracle
 	scripts/oracle $(OUTPUT)/release/oracle --programs $(PROGRAMS) --seed $(SEED) --kind $(KIND) $(if $(STRESS),--stress)
 

@@ -139,6 +139,7 @@ let cLibraries: [Target] = [
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
     .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
+    cTarget("CLLVM"),
     .target(name: "CKafkaTimers", path: "Sources/Base/C/CKafkaTimers"),
     cTarget("CColumnKernels", links: "m"),
     cTarget("CPageKernels"),
@@ -298,6 +299,7 @@ let services: [Target] = [
             "Platform", "Locks",
         ]
     ),
+    target("Services/NativeCode", ["CLLVM", "Engine", "Locks", "Platform"], isCold: true),
     target("Services/Eventual/EventualCore", ["CoreTypes", "FluentSyntax", "Engine"]),
     target(
         "Services/Eventual/EventualService",
@@ -423,6 +425,7 @@ let runtime: [Target] = [
     target(
         "Runtime/ProgramRuntime",
         [
+            "NativeCode",
             "BackupStorage", "ObjectStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
@@ -510,7 +513,7 @@ let programs: [Target] = [
         [
             "BackupCore", "BackupStorage", "CatalogCore", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
-            "ConnectorKit",
+            "ConnectorKit", "NativeCode",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -639,6 +642,7 @@ let testTargets: [Target] = [
     testKit(
         "OracleWorlds",
         [
+            "NativeCode",
             "CoreTypes", "FluentSyntax", "JobPlan", "ConnectorKit", "WireFormat", "Engine", "ReferenceInterpreter",
         ]
     ),

@@ -41,7 +41,7 @@ struct KeyedModel {
             case .join(let from, let to, _):
                 outputs[event.key, default: []] += self.join(event, key.kept, from...to)
                 key.kept.append(event)
-            case .process(let ttl):
+            case .process(let ttl, _):
                 let output = self.process(event, &key, ttl)
                 outputs[event.key, default: []].append(output)
             }
@@ -96,7 +96,7 @@ struct KeyedModel {
     mutating func advance(to watermark: Int64) -> [String: [KeyedOutput]] {
         self.watermark = max(self.watermark, watermark)
         let outputs = self.fire()
-        guard case .process(let ttl) = self.shape, let ttl, self.watermark != .max else { return outputs }
+        guard case .process(let ttl, _) = self.shape, let ttl, self.watermark != .max else { return outputs }
         for name in self.keys.keys {
             if let state = self.keys[name]?.state, state.writtenAt + ttl - 1 <= self.watermark {
                 self.keys[name]?.state = nil
@@ -106,7 +106,7 @@ struct KeyedModel {
     }
 
     private mutating func fire() -> [String: [KeyedOutput]] {
-        guard case .process(let ttl) = self.shape else { return [:] }
+        guard case .process(let ttl, _) = self.shape else { return [:] }
         var outputs: [String: [KeyedOutput]] = [:]
         for name in self.keys.keys {
             guard var key = self.keys[name] else { continue }

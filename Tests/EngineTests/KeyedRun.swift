@@ -14,7 +14,7 @@ enum KeyedShape {
     /// A stage that sums values, clears its state and sets timers, depending on each event's value.
     ///
     /// See ``KeyedModel``.
-    case process(timeToLive: Int64?)
+    case process(timeToLive: Int64?, program: String? = nil)
     case deduplicate(within: Int64)
     /// A join of events with even values (left) and odd values (right).
     ///
@@ -47,7 +47,7 @@ enum KeyedShape {
         """
 
     /// Returns the lowered functions of a program.
-    private static func functions(of program: String = Self.program) throws -> [String: Closure] {
+    private static func functions(of program: String) throws -> [String: Closure] {
         let checked = Frontend.check(SourceFile(name: "keyed.fl", text: program))
         var closures: [String: Closure] = [:]
         for form in try #require(checked.program, "\(checked.diagnostics)").forms {
@@ -92,8 +92,9 @@ enum KeyedShape {
         var namesSides = false
         let operation: StreamStage.Operation
         switch self {
-        case .process(let timeToLive):
-            let functions = try Self.functions()
+        case .process(let timeToLive, let program):
+            if program != nil { settings.onError = .skip }
+            let functions = try Self.functions(of: program ?? Self.program)
             operation = .process(
                 ProcessFunctions(
                     onEvent: try #require(functions["stage 0 on-event"]),

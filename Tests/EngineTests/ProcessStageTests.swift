@@ -79,7 +79,7 @@ import Testing
 
     /// Returns a random store, so that about half of the runs resume in a different store from the one that wrote the
     /// checkpoint.
-    private static func world(_ random: inout SplitMix64) -> StoreWorld {
+    static func world(_ random: inout SplitMix64) -> StoreWorld {
         switch random.next(in: 0..<40) {
         case 0..<20: .memory
         case 20..<30: .tiers(bytes: 1)

@@ -73,8 +73,9 @@ enum SlowFunction {
     private static let factor = 16
     #endif
 
+    /// The comparison with a float keeps the loop slow in native code too.
     static let definition = """
-        (define count-down (lambda (n) (if (= n 0) true (count-down (- n 1)))))
+        (define count-down (lambda (n) (if (= n 0.0) true (count-down (- n 1)))))
         (define spin (lambda (n) (count-down (* \(Self.factor) n))))
 
         """

@@ -6,7 +6,7 @@ import ReferenceInterpreter
 ///
 /// `scripts/oracle` runs many instances of it.
 ///
-/// usage: oracle programs|maps FIRST COUNT, oracle show-program|show-map SEED
+/// usage: oracle programs|maps|loops FIRST COUNT, oracle show-program|show-map SEED
 ///
 /// It prints `seed N` before each program, so that the caller can identify a program that crashes or hangs. At the end
 /// it prints `compared N`, and for maps also `kernels N`. At the first difference it prints the difference and exits
@@ -20,11 +20,12 @@ enum OracleCommand {
             return print(arguments[1] == "show-map" ? "\(MapGenerator.map(seed: seed))" : "\(program)")
         }
         guard arguments.count == 3, let kind = arguments.first, let first = UInt64(arguments[2]),
-            let count = UInt64(arguments[3]), ["programs", "maps"].contains(kind)
+            let count = UInt64(arguments[3]), ["programs", "maps", "loops"].contains(kind)
         else {
-            print("usage: oracle programs|maps FIRST COUNT, oracle show-program|show-map SEED")
+            print("usage: oracle programs|maps|loops FIRST COUNT, oracle show-program|show-map SEED")
             exit(64)
         }
+        if kind == "loops" { return Self.compareLoops(first..<first + count) }
         kind == "maps" ? Self.compareMaps(first..<first + count) : Self.comparePrograms(first..<first + count)
     }
 
@@ -36,6 +37,14 @@ enum OracleCommand {
             Self.stop(at: comparison.mismatches.first)
         }
         Self.notify("compared \(comparison.comparedCount)")
+    }
+
+    private static func compareLoops(_ seeds: Range<UInt64>) {
+        for seed in seeds {
+            Self.notify("seed \(seed)")
+            Self.stop(at: LoopComparison.difference(in: LoopComparison.program(seed: seed)))
+        }
+        Self.notify("compared \(seeds.count)")
     }
 
     private static func compareMaps(_ seeds: Range<UInt64>) {

@@ -35,6 +35,9 @@ package struct ProgramOutcome {
         package let result: Result<ReferenceValue, EvaluationError>
         package let emitted: [ReferenceEntry]
 
+        /// The steps and the memory that the register machine has used.
+        package var cost = ""
+
         package init(result: Result<ReferenceValue, EvaluationError>, emitted: [ReferenceEntry]) {
             self.result = result
             self.emitted = emitted

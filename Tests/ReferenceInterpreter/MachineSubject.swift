@@ -1,5 +1,5 @@
 package import FluentSyntax
-internal import Engine
+package import Engine
 
 /// A runner of programs on the machine, for comparison with the interpreter.
 package enum MachineSubject {
@@ -24,14 +24,19 @@ package enum MachineSubject {
         Self.outcome(of: program, isStressed: Self.isStressed)
     }
 
-    package static func outcome(of program: GeneratedProgram, isStressed: Bool) -> ProgramOutcome? {
+    package static func outcome(
+        of program: GeneratedProgram,
+        isStressed: Bool,
+        nativeCode: NativeCodeSource? = nil
+    ) -> ProgramOutcome? {
         guard let checked = Frontend.check(program.source).program else { return nil }
         var compiler = ProgramCompiler()
         let forms = checked.forms.map(Self.withoutJob)
         let callForm = program.kind == .mapLambda ? [Self.mapCall] : []
         let whole = Program(source: checked.source, forms: forms + callForm)
         guard let compiled = try? compiler.add(whole) else { return nil }
-        let limits = Self.limits(isStressed: isStressed)
+        var limits = Self.limits(isStressed: isStressed)
+        limits.nativeCode = nativeCode
         var machine = Machine(program: compiler.finish(), limits: limits, host: CollectingHost())
         var runs: [ProgramOutcome.Run] = []
         for case .expression(let function, _, _) in compiled.prefix(forms.count) {
@@ -94,7 +99,9 @@ package enum MachineSubject {
         } catch {
             result = .failure(error)
         }
-        return ProgramOutcome.Run(result: result, emitted: machine.host.emitted)
+        var run = ProgramOutcome.Run(result: result, emitted: machine.host.emitted)
+        run.cost = "\(machine.workspace.allStepsLeft) steps left, \(machine.workspace.arena.usedBytes) bytes"
+        return run
     }
 
     /// Converts a job's `:map` into a definition, so that it can be called without an engine.

@@ -202,7 +202,8 @@ extension CompiledStream {
                 carriesMetadata: self.plan.definition.outputMessages.usesSource,
                 nilKeys: keyed.nilKeys,
                 disorder: self.disorder(before: stage),
-                keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings)
+                keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings),
+                stateBytes: self.stateBytesLimit
             ),
             machine: Machine(program: self.program, limits: self.limits, host: host),
             store: TieredStateStore(

@@ -1,3 +1,4 @@
+internal import NativeCode
 internal import ClusterCore
 internal import ClusterService
 package import ConnectorKit
@@ -144,6 +145,7 @@ final class ProgramContext: Sendable {
         var limits = self.machineLimits(memoryBytes: standard)
         limits.jobData = self.jobDataAccess()
         limits.warnings = DataWarnings()
+        limits.nativeCode = NativeCompiler.source(recordBytes: limits.memoryBytes)
         return limits
     }
 

@@ -1,3 +1,4 @@
+internal import CKernels
 internal import FluentSyntax
 internal import WireFormat
 
@@ -85,6 +86,8 @@ struct ValueChain {
         guard let node = unsafe UnsafeRawPointer(bitPattern: self.address) else { return nil }
         let count = unsafe Int(node.load(fromByteOffset: 8, as: UInt64.self))
         self.address = unsafe UInt(node.load(as: UInt64.self))
+        unsafe weir_prefetch(UnsafeRawPointer(bitPattern: self.address))
+        unsafe weir_prefetch(UnsafeRawPointer(bitPattern: self.address &+ 63))
         return unsafe Bytes(start: (node + 16).assumingMemoryBound(to: UInt8.self), count: count)
     }
 

@@ -12,7 +12,7 @@ struct Collector: ~Copyable {
     }
 
     private var target: Arena
-    private var copies: [Identity: UInt64] = [:]
+    private var copies: [Identity: Value] = [:]
     private var waiting: [Elements] = []
 
     init(for arena: borrowing Arena) {
@@ -27,11 +27,11 @@ struct Collector: ~Copyable {
         guard isBuilder || value.holdsAddress, value.bits != 0, source.isCollected(value.bits) else { return true }
         let identity = Identity(bits: value.bits, meta: value.meta)
         if let copy = self.copies[identity] {
-            value.bits = copy
+            value = copy
             return true
         }
         guard let copy = isBuilder ? self.copyBuilder(value) : self.copy(value) else { return false }
-        self.copies[identity] = copy.bits
+        self.copies[identity] = copy
         value = copy
         return true
     }
@@ -55,17 +55,12 @@ struct Collector: ~Copyable {
     private mutating func copy(_ value: Value) -> Value? {
         switch value.tag {
         case .string, .symbol, .keyword, .longInteger: return self.target.makeText(value.tag, copying: value.text)
-        case .list, .set: return self.copy(value.elements).map { Value(value.tag, of: $0) }
-        case .map: return self.copy(value.pairs).map { Value(value.tag, of: $0) }
+        case .list, .set, .map:
+            guard let copy = self.target.copy(collection: value) else { return nil }
+            if copy.count > 0 { self.waiting.append(copy.parts) }
+            return copy
         default: return self.copyClosure(value)
         }
-    }
-
-    private mutating func copy(_ elements: Elements) -> Elements? {
-        guard let copy = self.target.makeElements(elements.count) else { return nil }
-        copy.copy(elements)
-        if copy.count > 0 { self.waiting.append(copy) }
-        return copy
     }
 
     private mutating func copyClosure(_ closure: Value) -> Value? {

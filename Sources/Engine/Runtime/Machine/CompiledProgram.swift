@@ -51,7 +51,8 @@ package final class CompiledProgram: Sendable {
     }
 
     package let functions: [Function]
-    let ranges: [SourceRange]
+    let codeCount: Int
+    let constantCount: Int
     let regexes: [RegularExpression]
     let connectors: [ConnectorShape]
 
@@ -82,6 +83,7 @@ package final class CompiledProgram: Sendable {
 
     // SAFETY: written by `init` before the program is shared, and freed by `deinit`.
     nonisolated(unsafe) let code: UnsafeMutablePointer<Instruction>
+    nonisolated(unsafe) let ranges: UnsafeMutablePointer<SourceRange>
     nonisolated(unsafe) let constants: UnsafeMutablePointer<Value>
     nonisolated(unsafe) let entries: UnsafeMutablePointer<Entry>
     /// The storage for non-scalar constants and regex records.
@@ -89,7 +91,10 @@ package final class CompiledProgram: Sendable {
 
     init(_ parts: consuming ProgramParts) {
         self.functions = parts.functions
-        self.ranges = parts.ranges
+        self.codeCount = parts.code.count
+        unsafe self.ranges = .allocate(capacity: max(parts.code.count, 1))
+        unsafe self.ranges.initialize(from: parts.ranges, count: parts.code.count)
+        self.constantCount = parts.constants.count
         self.regexes = parts.regexes
         self.connectors = parts.connectors
         self.tables = parts.tables + parts.referenceCalls
@@ -117,14 +122,30 @@ package final class CompiledProgram: Sendable {
 
     deinit {
         unsafe self.code.deallocate()
+        unsafe self.ranges.deallocate()
         unsafe self.constants.deallocate()
         unsafe self.entries.deallocate()
     }
 
+}
+
+/// The source ranges of a program's instructions, which threads can read without retaining the shared program.
+@safe
+struct SourceMap {
+    private let code: UnsafePointer<Instruction>
+    private let ranges: UnsafePointer<SourceRange>
+    private let count: Int
+
+    init(of program: CompiledProgram) {
+        unsafe self.code = UnsafePointer(program.code)
+        unsafe self.ranges = UnsafePointer(program.ranges)
+        self.count = program.codeCount
+    }
+
     /// Returns the source range of the instruction before `next`.
     func range(before next: UnsafePointer<Instruction>) -> SourceRange {
-        let index = unsafe next - UnsafePointer(self.code) - 1
-        return index >= 0 && index < self.ranges.count ? self.ranges[index] : SourceRange(start: 0, end: 0)
+        let index = unsafe next - self.code - 1
+        return unsafe index >= 0 && index < self.count ? self.ranges[index] : SourceRange(start: 0, end: 0)
     }
 }
 

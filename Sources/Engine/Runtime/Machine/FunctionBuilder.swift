@@ -30,6 +30,12 @@ struct FunctionBuilder {
     var nextRegister: Int
     var locations: [Int: Location] = [:]
 
+    /// The registers of the parts of each variable whose list or map is never built.
+    var parts: [Int: [Constant: Int]] = [:]
+
+    /// The flag register of ``Opcode/storeOwned`` for each accumulator that may be updated in place.
+    var ownership: [Int: Int] = [:]
+
     init(scope: Int, name: String, parameterCount: Int, selfVariable: Int? = nil, selfGlobal: String? = nil) {
         self.scope = scope
         self.name = name

@@ -9,7 +9,9 @@ package struct Instruction: BitwiseCopyable, Sendable {
     ///
     /// With a single word, each instruction extracts only the operands that it needs. Separate fields would all be
     /// loaded before dispatch, and reassembled for a call.
-    private var bits: UInt64
+    let bits: UInt64
+
+    init(bits: UInt64) { self.bits = bits }
 
     init(_ opcode: Opcode, extra: UInt8 = 0, a: Int = 0, b: Int = 0, c: Int = 0) {
         self.bits =
@@ -185,4 +187,37 @@ package enum Opcode: UInt8, Sendable {
     case actorOperation
     /// Jumps by c unless a is a list of `extra` elements that starts with the name in constant number b.
     case jumpUnlessMessage
+
+    /// a ← builtin `extra`, called with b and c
+    case binary
+
+    /// a ← element number c of b, or nil.
+    ///
+    /// `extra` is the builtin that appears in the source.
+    case element
+
+    /// a ← value of b for the text in constant number c
+    case field
+
+    /// a ← map with the keys of constant number c, and values starting at b
+    case makeRecord
+
+    /// a ← map b with key b + 1 set to b + 2, for builtin `extra`.
+    ///
+    /// The map is not used again. Register c records whether it is a private copy, which may be overwritten.
+    case storeOwned
+
+    /// Registers a … a + 2 ← state of an iteration over b and c in parallel.
+    case zipBegin
+
+    /// b, b + 1 ← next elements of iteration a.
+    ///
+    /// Jumps by c if no elements remain.
+    case zipNext
+
+    /// Adds b to the integer a + 1, or appends it to the list builder a if the result would not be a 64-bit integer.
+    case sumAdd
+
+    /// a ← sum of the list builder a and the integer a + 1
+    case sumFinish
 }

@@ -13,11 +13,6 @@ extension Machine where Host: ~Copyable {
             list.count == list.builderCapacity ? try self.makeCapacity(in: list).appended(value) : list.appended(value)
     }
 
-    /// The minimum length of a list that is spilled to the host.
-    ///
-    /// Shorter lists are never spilled, even if their elements are large.
-    private static var keptCountMinimum: Int { 1_024 }
-
     /// The capacity of the in-memory buffer for a list that is being spilled to the host.
     private static var keptCapacity: Int { 4_096 }
 
@@ -38,7 +33,7 @@ extension Machine where Host: ~Copyable {
 
     /// Returns whether growing a list would leave too little memory for other values.
     private func isLarge(_ list: Value) -> Bool {
-        guard list.count >= Self.keptCountMinimum else { return false }
+        guard !list.isShortBuilder else { return false }
         let grownBytes = self.workspace.builderBytes(capacity: 2 * list.count)
         return self.workspace.arena.usedBytes + grownBytes > self.workspace.limits.memoryBytes / 2
     }

@@ -62,12 +62,13 @@ extension Machine where Host: ~Copyable {
     /// Returns the source range of the running instruction.
     ///
     /// For generated code, this is the range of the call site.
+    @inline(__always)
     func failingRange() -> SourceRange {
-        var range = unsafe self.program.range(before: self.next)
+        var range = unsafe self.sourceMap.range(before: self.next)
         var level = self.depth
         while range.start < 0, level > 0 {
             level -= 1
-            range = unsafe self.program.range(before: self.frames[level].returnAddress)
+            range = unsafe self.sourceMap.range(before: self.frames[level].returnAddress)
         }
         return range
     }

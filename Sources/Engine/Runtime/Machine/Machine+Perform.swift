@@ -12,6 +12,19 @@ extension Machine where Host: ~Copyable {
         case .makeMap:
             let pairs = try self.settle(registers.slice(i.b, 2 * Int(i.c)))
             registers[i.a] = try self.workspace.makeMap(pairs, .assoc)
+        case .makeRecord:
+            let template: Value = self.constants[Int(i.c)]
+            let values: Elements = try self.settle(registers.slice(i.b, template.count))
+            let pairs: Elements = try self.workspace.makeElements(2 * values.count)
+            for index in 0..<values.count {
+                (pairs[2 * index], pairs[2 * index + 1]) = (template.elements[index], values[index])
+            }
+            registers[i.a] = Value(.map, of: pairs)
+        case .storeOwned:
+            _ = try self.settle(registers.slice(i.b, 3))
+            try self.workspace.storeOwned(i, registers)
+        case .zipBegin: try self.beginZip(i, registers)
+        case .sumFinish: try self.finishSum(i, registers)
         case .builderBegin: registers[i.a] = Value.emptyBuilder
         case .builderAppendAll: try self.appendAll(i, registers)
         case .builderFinish: registers[i.a] = try self.finished(registers[i.a])
@@ -47,6 +60,21 @@ extension Machine where Host: ~Copyable {
         return Value(.list, of: elements)
     }
 
+    private mutating func beginZip(_ i: Instruction, _ registers: Registers) throws(Code) {
+        (registers[i.a], registers[i.a, 1], registers[i.a, 2]) = (registers[i.b], registers[i.c], Value(Int64(0)))
+        let sequences: Elements = try self.settle(registers.slice(i.a, 2))
+        for index in 0..<2 where !sequences[index].has(.list) {
+            sequences[index] = Value(.list, of: try self.workspace.elements(sequences[index], .zip))
+        }
+    }
+
+    private mutating func finishSum(_ i: Instruction, _ registers: Registers) throws(Code) {
+        guard registers[i.a].bits != 0 else { return registers[i.a] = registers[i.a, 1] }
+        if registers[i.a, 1].bits != 0 { try self.append(registers[i.a, 1], to: i.a, registers) }
+        registers[i.a] = try self.finished(registers[i.a])
+        registers[i.a] = try self.perform(.sum, registers.slice(i.a, 1))
+    }
+
     private func loadGlobal(_ slot: Int) throws(Code) -> Value {
         let value = unsafe self.globals[slot]
         if value.rawTag == Self.unsetGlobal.rawTag { throw .undefined(name: self.program.globalNames[slot]) }
@@ -75,17 +103,19 @@ extension Machine where Host: ~Copyable {
     // MARK: Builtins
 
     @inline(__always)
-    mutating func perform(_ i: Instruction, _ registers: Registers) throws(Code) -> Value {
-        guard let builtin = Builtin(rawValue: i.c) else {
-            preconditionFailure("the compiler emits only valid builtins")
-        }
-        let arguments = registers.slice(i.b, Int(i.extra))
-        // Handle these calls inline, because dispatching them would cost more than the operation itself.
-        if builtin == .modulo, arguments.count == 2, arguments[0].has(.integer), arguments[1].has(.integer),
-            arguments[0].integer >= 0, arguments[1].integer > 0
-        {
-            return Value(arguments[0].integer % arguments[1].integer)
-        }
+    mutating func perform(_ i: Instruction, _ registers: Registers, _ pc: UnsafePointer<Instruction>) throws(Code) {
+        unsafe self.next = pc
+        if try self.workspace.performLocally(i, registers, self.constants, self.spareRegisters) { return }
+        registers[i.a] = try self.performGenerally(i, registers)
+    }
+
+    /// Three slots of the stack's headroom, whose first slot is reserved for the aggregation of a stream.
+    @inline(__always)
+    var spareRegisters: Elements { unsafe Elements(start: self.stack + self.extent + 1, count: 3) }
+
+    @inline(never)
+    private mutating func performGenerally(_ i: Instruction, _ registers: Registers) throws(Code) -> Value {
+        let (builtin, arguments) = i.call(registers, self.constants, self.spareRegisters)
         if builtin == .get, arguments.count >= 2, arguments[0].has(.handle), !arguments[1].has(.stream),
             let value = self.host.localValue(of: arguments[1], in: arguments[0], arena: &self.workspace.arena)
         {
@@ -114,7 +144,7 @@ extension Machine where Host: ~Copyable {
             if let value = try self.performOnStream(builtin, arguments, streamIndex: index) { return value }
             arguments[index] = try self.materialise(arguments[index])
         }
-        switch BuiltinRoute.all[Int(builtin.rawValue)] {
+        switch self.workspace.routes[Int(builtin.rawValue)] {
         case .workspace: return try self.workspace.perform(builtin, arguments)
         case .host: return try self.performInHost(builtin, arguments)
         case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
@@ -154,7 +184,7 @@ extension Machine where Host: ~Copyable {
 /// The dispatch target for a builtin call.
 ///
 /// The interpreter loop uses this one-byte summary instead of the full builtin table.
-private enum BuiltinRoute {
+enum BuiltinRoute {
     case workspace
     case machine
     case host

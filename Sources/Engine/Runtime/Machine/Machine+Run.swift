@@ -22,7 +22,7 @@ extension Machine where Host: ~Copyable {
     private mutating func run() throws(Code) -> Value {
         var pc = unsafe self.next
         var registers = unsafe Registers(self.stack + self.base)
-        let constants = unsafe UnsafePointer(self.program.constants)
+        let constants = unsafe UnsafePointer(self.constants.start)
         while true {
             let i = unsafe pc.pointee
             unsafe pc += 1
@@ -34,6 +34,7 @@ extension Machine where Host: ~Copyable {
             case .jumpBack:
                 unsafe try self.countRound(pc)
                 unsafe pc += i.wide
+                if unsafe self.loopCounters?.isDue(pc) == true { unsafe pc = try self.runNatively(from: pc) }
             case .jumpIfFalse: if !registers[i.a].isTruthy { unsafe pc += i.wide }
             case .jumpIfTrue: if registers[i.a].isTruthy { unsafe pc += i.wide }
             case .jumpUnlessLess, .jumpUnlessLessOrEqual, .jumpUnlessGreater, .jumpUnlessGreaterOrEqual:
@@ -55,35 +56,17 @@ extension Machine where Host: ~Copyable {
                     if try !self.areEqual(left, right) { unsafe pc += i.jump }
                 }
             case .add:
-                let left = registers[i.b]
-                let right = registers[i.c]
-                let (sum, overflowed) = left.integer.addingReportingOverflow(right.integer)
-                if left.has(.integer), right.has(.integer), !overflowed {
-                    registers[i.a] = Value(sum)
-                } else {
-                    unsafe self.next = pc
-                    registers[i.a] = try self.workspace.arithmetic(.add, left, right)
-                }
+                if registers.compute(i, { $0.addingReportingOverflow($1) }, +) { continue }
+                unsafe self.next = pc
+                registers[i.a] = try self.workspace.arithmetic(.add, registers[i.b], registers[i.c])
             case .subtract:
-                let left = registers[i.b]
-                let right = registers[i.c]
-                let (difference, overflowed) = left.integer.subtractingReportingOverflow(right.integer)
-                if left.has(.integer), right.has(.integer), !overflowed {
-                    registers[i.a] = Value(difference)
-                } else {
-                    unsafe self.next = pc
-                    registers[i.a] = try self.workspace.arithmetic(.subtract, left, right)
-                }
+                if registers.compute(i, { $0.subtractingReportingOverflow($1) }, -) { continue }
+                unsafe self.next = pc
+                registers[i.a] = try self.workspace.arithmetic(.subtract, registers[i.b], registers[i.c])
             case .multiply:
-                let left = registers[i.b]
-                let right = registers[i.c]
-                let (product, overflowed) = left.integer.multipliedReportingOverflow(by: right.integer)
-                if left.has(.integer), right.has(.integer), !overflowed {
-                    registers[i.a] = Value(product)
-                } else {
-                    unsafe self.next = pc
-                    registers[i.a] = try self.workspace.arithmetic(.multiply, left, right)
-                }
+                if registers.compute(i, { $0.multipliedReportingOverflow(by: $1) }, *) { continue }
+                unsafe self.next = pc
+                registers[i.a] = try self.workspace.arithmetic(.multiply, registers[i.b], registers[i.c])
             case .addImmediate:
                 let left = registers[i.b]
                 let (sum, overflowed) = left.integer.addingReportingOverflow(Int64(i.jump))
@@ -109,6 +92,7 @@ extension Machine where Host: ~Copyable {
                 if unsafe try self.nextPiece(i, registers, pc) { unsafe pc += i.jump }
             case .rangeNext:
                 if !Self.nextNumber(i, registers) { unsafe pc += i.jump }
+            case .sumAdd: if !registers.addToSum(i) { fallthrough }
             case .builderAppend:
                 unsafe self.next = pc
                 try self.append(self.settled(registers[i.b]), to: i.a, registers)
@@ -132,16 +116,21 @@ extension Machine where Host: ~Copyable {
                 unsafe pc = self.leave()
                 unsafe registers = Registers(self.stack + self.base)
                 registers[self.returned] = value
-            case .builtin:
-                unsafe self.next = pc
-                registers[i.a] = try self.perform(i, registers)
+            case .builtin, .binary: unsafe try self.perform(i, registers, pc)
+            case .element: if !registers.loadElement(i) { unsafe try self.perform(i, registers, pc) }
+            case .field:
+                if unsafe !registers.loadField(i, named: constants[Int(i.c)]) {
+                    unsafe try self.perform(i, registers, pc)
+                }
+            case .zipNext: if !registers.loadZipped(i) { unsafe pc += i.jump }
             case .actorOperation: registers[i.a] = unsafe try self.performActorOperation(i, registers, pc)
             case .makeList:
                 unsafe self.next = pc
                 registers[i.a] = try self.makeList(registers.slice(i.b, Int(i.c)))
             case .loadGlobal, .storeGlobal, .makeClosure, .patchCapture, .makeMap, .builderBegin,
                 .builderAppendAll, .builderFinish, .iterateBegin, .rangeBegin, .checkFunction, .noMatch, .pushHandler,
-                .pushCleanup, .popHandler, .rethrow, .connector, .beginTransaction, .endTransaction, .failTransaction:
+                .pushCleanup, .popHandler, .rethrow, .connector, .beginTransaction, .endTransaction, .failTransaction,
+                .makeRecord, .storeOwned, .zipBegin, .sumFinish:
                 unsafe self.next = pc
                 try self.performRarely(i, registers)
             }

@@ -34,6 +34,12 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     package let program: CompiledProgram
     package var workspace: Workspace
+    let constants: Elements
+    let sourceMap: SourceMap
+
+    /// The native code of hot loops, and its counters, or nil if the machine only interprets.
+    let nativeLoops: NativeLoops?
+    let loopCounters: LoopCounters?
 
     var stack: UnsafeMutablePointer<Value>
     var stackCapacity: Int
@@ -86,6 +92,11 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     package init(program: CompiledProgram, limits: MachineLimits = MachineLimits(), host: consuming Host) {
         self.program = program
+        self.sourceMap = SourceMap(of: program)
+        self.constants = unsafe Elements(start: program.constants, count: program.constantCount)
+        let loops: NativeLoops? = limits.nativeCode.map { NativeLoops(program, $0) }
+        self.nativeLoops = loops
+        self.loopCounters = loops?.counters
         self.workspace = Workspace(limits: limits, regexes: program.regexes)
         self.jobData =
             program.references.contains(where: \.isEventual) ? limits.jobData?.makeCalls(program.references) : nil

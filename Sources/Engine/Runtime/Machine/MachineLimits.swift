@@ -18,6 +18,9 @@ package struct MachineLimits: Hashable, Sendable {
     /// The collector for data warnings, which is set only if the machine runs a job's functions.
     package var warnings: DataWarnings?
 
+    /// The compiler of hot loops, or nil if all code is interpreted.
+    package var nativeCode: NativeCodeSource?
+
     /// Whether garbage is collected at every opportunity and freed memory is overwritten.
     ///
     /// This mode is for tests.

@@ -49,6 +49,7 @@ extension ProgramCompiler {
         at range: SourceRange
     ) throws(CompilationError) {
         let register = destination ?? builder.allocate()
+        if try self.compileFused(builtin, arguments, to: register, in: &builder, at: range) { return }
         guard arguments.count <= Self.registersPerCallLimit else {
             let first = builder.allocate(2)
             let function = try self.constant(.builtin(builtin), scope: builder.scope, at: range)
@@ -134,9 +135,12 @@ extension ProgramCompiler {
         let builtin: Builtin
         let range: SourceRange
         let destination: Int?
+
+        /// The source range of the `sum` that consumes the result, if there is one.
+        var sum: SourceRange?
     }
 
-    private mutating func compileElementwise(
+    mutating func compileElementwise(
         _ call: HigherOrderCall,
         _ arguments: [Expression],
         in builder: inout FunctionBuilder
@@ -193,12 +197,12 @@ extension ProgramCompiler {
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
         let range = call.range
-        let list = builder.allocate()
         let isUsed = call.destination != nil || call.builtin == .flatMap
-        if isUsed { builder.emit(Instruction(.builderBegin, a: list), range) }
-        try self.compileLoop(over: source, operation: call.builtin.code, in: &builder, at: range) {
+        let list = isUsed ? try self.beginResult(sum: call.sum, in: &builder, range) : nil
+        let use = call.builtin == .filter ? nil : callee.elementUse
+        try self.compileLoop(over: source, operation: call.builtin.code, use: use, in: &builder, at: range) {
             (compiler, builder, element) throws(CompilationError) in
-            guard isUsed else {
+            guard let list else {
                 return try compiler.compileCall(of: callee, with: [element], to: nil, in: &builder, at: range)
             }
             let result = builder.allocate()
@@ -206,18 +210,16 @@ extension ProgramCompiler {
             switch call.builtin {
             case .filter:
                 let skip = builder.emit(Instruction(.jumpIfFalse, a: result), range)
-                builder.emit(Instruction(.builderAppend, a: list, b: element), range)
+                builder.emit(list.appending(element), range)
                 builder.land(skip)
             case .flatMap:
-                let append = Instruction(.builderAppendAll, extra: call.builtin.code, a: list, b: result)
+                let append = Instruction(.builderAppendAll, extra: call.builtin.code, a: list.register, b: result)
                 builder.emit(append, range)
             default:
-                builder.emit(Instruction(.builderAppend, a: list, b: result), range)
+                builder.emit(list.appending(result), range)
             }
         }
-        guard isUsed else { return }
-        builder.emit(Instruction(.builderFinish, a: list), range)
-        if let destination = call.destination { builder.move(list, to: destination, range) }
+        list?.finish(to: call.destination, in: &builder, range)
     }
 
     /// Compiles `any?` or `all?`.
@@ -235,7 +237,13 @@ extension ProgramCompiler {
         let decided = try self.constant(.boolean(isAny), scope: builder.scope, at: range)
         let undecided = try self.constant(.boolean(!isAny), scope: builder.scope, at: range)
         var found: [Int] = []
-        try self.compileLoop(over: source, operation: call.builtin.code, in: &builder, at: range) {
+        try self.compileLoop(
+            over: source,
+            operation: call.builtin.code,
+            use: callee.elementUse,
+            in: &builder,
+            at: range
+        ) {
             (compiler, builder, element) throws(CompilationError) in
             let result = builder.allocate()
             try compiler.compileCall(of: callee, with: [element], to: result, in: &builder, at: range)
@@ -263,13 +271,19 @@ extension ProgramCompiler {
             try self.compile(arguments[1], to: result, in: &builder)
         } else {
             self.load(try self.constant(.nil, scope: builder.scope, at: range), to: result, in: &builder, range)
-            let no = try self.constant(.boolean(false), scope: builder.scope, at: range)
-            self.load(no, to: seen, in: &builder, range)
         }
+        // With an initial value, the register records instead whether the accumulator is a private copy.
+        self.load(try self.constant(.boolean(false), scope: builder.scope, at: range), to: seen, in: &builder, range)
+        let outerOwnership = builder.ownership
+        defer { builder.ownership = outerOwnership }
         var source = arguments[arguments.count - 1]
         if case .value = callee { source = try self.evaluated(source, in: &builder) }
         self.check(callee, for: builtin, in: &builder, at: range)
-        try self.compileLoop(over: source, operation: builtin.code, in: &builder, at: range) {
+        if isSeeded, case .inline(let lambda) = callee, lambda.body.consumes(lambda.parameters[0]) {
+            builder.ownership[lambda.parameters[0].id] = seen
+        }
+        let use = isSeeded ? callee.elementUse : nil
+        try self.compileLoop(over: source, operation: builtin.code, use: use, in: &builder, at: range) {
             (compiler, builder, element) throws(CompilationError) in
             var isFirst: Int? = nil
             if !isSeeded {
@@ -324,7 +338,11 @@ extension ProgramCompiler {
         self.check(callee, for: .update, in: &builder, at: range)
         try self.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
         let register = destination ?? builder.allocate()
-        builder.emit(Instruction(.builtin, extra: 3, a: register, b: entry, c: raw), range)
+        if let flag = arguments[0].variableID.flatMap({ builder.ownership[$0] }) {
+            builder.emit(Instruction(.storeOwned, extra: Builtin.update.code, a: register, b: entry, c: flag), range)
+        } else {
+            builder.emit(Instruction(.builtin, extra: 3, a: register, b: entry, c: raw), range)
+        }
     }
 
     /// Adds the stub functions that run when a higher-order builtin is used as a value.

@@ -228,7 +228,7 @@ extension ProgramCompiler {
         let made = self.parts.memory.withArena { arena -> Value? in
             guard let elements = arena.makeElements(values.count) else { return nil }
             for index in 0..<values.count { elements[index] = values[index] }
-            return Value(tag, of: elements)
+            return arena.indexed(Value(tag, of: elements))
         }
         guard let made else { throw Self.memoryExhausted }
         return made

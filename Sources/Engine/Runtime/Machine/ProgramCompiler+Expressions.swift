@@ -6,7 +6,7 @@ extension ProgramCompiler {
     mutating func compileTail(_ expression: Expression, in builder: inout FunctionBuilder) throws(CompilationError) {
         switch expression.kind {
         case .let(let bindings, let body):
-            for binding in bindings { try self.bind(binding, in: &builder) }
+            try self.bind(bindings, before: body, in: &builder)
             try self.compileTail(body, in: &builder)
         case .letrec(let bindings, let body):
             try self.bind(bindings, in: &builder, at: expression.range)
@@ -66,7 +66,7 @@ extension ProgramCompiler {
         case .global(let name):
             try self.loadGlobal(name, to: destination ?? builder.allocate(), in: &builder, range)
         case .let(let bindings, let body):
-            for binding in bindings { try self.bind(binding, in: &builder) }
+            try self.bind(bindings, before: body, in: &builder)
             try self.compile(body, to: destination, in: &builder)
         case .letrec(let bindings, let body):
             try self.bind(bindings, in: &builder, at: range)
@@ -302,6 +302,7 @@ extension ProgramCompiler {
         at range: SourceRange
     ) throws(CompilationError) {
         let register = destination ?? builder.allocate()
+        if try self.compileRecord(entries, to: register, in: &builder, at: range) { return }
         guard entries.count * 2 <= Self.registersPerCallLimit else {
             throw CompilationError(
                 "map-too-large",

@@ -25,26 +25,30 @@ extension ProgramCompiler {
         guard let destination else {
             return try self.compileFor(variable, sequence, body, isNested, into: nil, in: &builder, at: range)
         }
-        let list = builder.allocate()
-        builder.emit(Instruction(.builderBegin, a: list), range)
+        let list = try self.beginResult(sum: nil, in: &builder, range)
         try self.compileFor(variable, sequence, body, isNested, into: list, in: &builder, at: range)
-        builder.emit(Instruction(.builderFinish, a: list), range)
-        builder.move(list, to: destination, range)
+        list.finish(to: destination, in: &builder, range)
     }
 
     /// Compiles a `for` loop.
     ///
-    /// If `list` is not nil, each value of the body is appended to the list builder in that register.
-    private mutating func compileFor(
+    /// If `list` is not nil, each value of the body is appended to it.
+    mutating func compileFor(
         _ variable: Variable,
         _ sequence: Expression,
         _ body: Expression,
         _ isNested: Bool,
-        into list: Int?,
+        into list: LoopResult?,
         in builder: inout FunctionBuilder,
         at range: SourceRange
     ) throws(CompilationError) {
-        try self.compileLoop(over: sequence, operation: OperationCode.for, in: &builder, at: range) {
+        try self.compileLoop(
+            over: sequence,
+            operation: OperationCode.for,
+            use: (variable, body),
+            in: &builder,
+            at: range
+        ) {
             (compiler, builder, element) throws(CompilationError) in
             builder.locations[variable.id] = .register(element)
             if isNested, case .forEach(let next, let inner, let innerBody, let nests) = body.kind {
@@ -60,16 +64,18 @@ extension ProgramCompiler {
             }
             guard let list else { return try compiler.compile(body, to: nil, in: &builder) }
             let value = try compiler.operand(body, in: &builder)
-            builder.emit(Instruction(.builderAppend, a: list, b: value), range)
+            builder.emit(list.appending(value), range)
         }
     }
 
     /// Compiles a loop over the given sequence.
     ///
-    /// `body` emits the loop body, and is passed the register that holds the current element.
+    /// `body` emits the loop body, and is passed the register that holds the current element. `use` is the only
+    /// code that reads the element, if that is known.
     mutating func compileLoop(
         over sequence: Expression,
         operation: UInt8,
+        use: (variable: Variable, body: Expression)? = nil,
         in builder: inout FunctionBuilder,
         at range: SourceRange,
         _ body: LoopBody
@@ -77,6 +83,15 @@ extension ProgramCompiler {
         let mark = builder.nextRegister
         defer { builder.nextRegister = mark }
         let state = builder.allocate(4)
+        if case .builtin(.zip, let lists) = sequence.kind, let use,
+            use.body.onlyReads([.integer(0), .integer(1)], of: use.variable)
+        {
+            let (left, right) = (try self.operand(lists[0], in: &builder), try self.operand(lists[1], in: &builder))
+            builder.emit(Instruction(.zipBegin, a: state, b: left, c: right), sequence.range)
+            builder.parts[use.variable.id] = [.integer(0): builder.nextRegister, .integer(1): builder.nextRegister + 1]
+            defer { builder.parts[use.variable.id] = nil }
+            return try self.compileRounds(.zipNext, state: state, in: &builder, at: range, body)
+        }
         let next = try self.compileSource(sequence, operation, state: state, in: &builder, at: range)
         try self.compileRounds(next, state: state, in: &builder, at: range, body)
     }
@@ -88,7 +103,7 @@ extension ProgramCompiler {
         at range: SourceRange,
         _ body: LoopBody
     ) throws(CompilationError) {
-        let element = builder.allocate()
+        let element = builder.allocate(next == .zipNext ? 2 : 1)
         let start = builder.position
         let exit = builder.emit(Instruction(next, a: state, b: element), range)
         let mark = builder.nextRegister

@@ -4,9 +4,7 @@ internal import FluentSyntax
 extension Workspace {
     @inline(never)
     mutating func compareSlowly(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
-        guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-            preconditionFailure("a comparison instruction must name a valid builtin")
-        }
+        let builtin = i.operation
         let left = registers[i.a]
         let right = registers[i.b]
         try self.checkComparable(left, right, builtin)
@@ -37,9 +35,7 @@ extension Workspace {
 
     @inline(never)
     mutating func addImmediate(_ i: Instruction, _ value: Value) throws(Code) -> Value {
-        guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-            preconditionFailure("an addition instruction must name a valid builtin")
-        }
+        let builtin = i.operation
         let isNegative = builtin == .subtract || builtin == .decrement
         return try self.arithmetic(builtin, value, Value(Int64(isNegative ? -i.jump : i.jump)))
     }
@@ -97,9 +93,16 @@ extension Workspace {
             ? try self.growing(list).appended(value) : list.appended(value)
     }
 
-    /// Returns a copy of a list builder with more capacity.
+    /// Returns a full list builder with more capacity.
     @inline(never)
     mutating func growing(_ list: Value) throws(Code) -> Value {
+        if list.count > 0,
+            unsafe self.arena.extend(list.elements.start + list.count, by: list.count * MemoryLayout<Value>.stride)
+        {
+            let header = unsafe UnsafeMutableRawPointer(mutating: list.address - Value.builderHeaderBytes)
+            unsafe header.storeBytes(of: UInt64(2 * list.count), as: UInt64.self)
+            return list
+        }
         let storage = try self.makeBuilder(capacity: max(4, list.count * 2))
         let grown = Value(bits: storage.bits, meta: list.meta)
         grown.elements.copy(list.elements)
@@ -175,6 +178,9 @@ extension Value {
             unsafe header.storeBytes(of: UInt64(newValue ?? 0), toByteOffset: Self.builderStreamOffset, as: UInt64.self)
         }
     }
+
+    /// Whether the list is too short to be spilled to the host, even if its elements are large.
+    var isShortBuilder: Bool { self.count < 1_024 && self.builderStream == nil }
 
     /// Returns the list builder with the given value appended.
     ///

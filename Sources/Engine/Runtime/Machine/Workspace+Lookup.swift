@@ -33,7 +33,7 @@ extension Workspace {
     }
 
     /// Returns the value as a map, treating nil as an empty map.
-    private mutating func map(_ value: Value, _ builtin: Builtin) throws(Code) -> Value {
+    mutating func map(_ value: Value, _ builtin: Builtin) throws(Code) -> Value {
         if value.has(.map) { return value }
         guard value.has(.nil) else { throw self.mismatch(builtin, TypeName.map, value) }
         return Value(.map, of: try self.makeElements(0))
@@ -67,7 +67,7 @@ extension Workspace {
         }
     }
 
-    private mutating func entryIndex(of key: Value, in map: Value, _ builtin: Builtin) throws(Code) -> Int? {
+    mutating func entryIndex(of key: Value, in map: Value, _ builtin: Builtin) throws(Code) -> Int? {
         try self.walk(builtin) { (walk) throws(ValueWalkError) in try map.entryIndex(of: key, walk: &walk) }
     }
 
@@ -93,43 +93,6 @@ extension Workspace {
             map = try self.storing(arguments[2 * index + 2], at: arguments[2 * index + 1], in: map, builtin)
         }
         return map
-    }
-
-    /// Returns a copy of the map with `key` set to `value`.
-    ///
-    /// If the key is new and the map is the arena's most recent allocation, the map is extended in place.
-    private mutating func storing(
-        _ value: Value,
-        at key: Value,
-        in map: Value,
-        _ builtin: Builtin
-    ) throws(Code) -> Value {
-        let key = try self.key(key, builtin)
-        let known = try self.entryIndex(of: key, in: map, builtin)
-        let pairs = map.pairs
-        if let known {
-            let copy = try self.makeElements(pairs.count)
-            try self.count(map.count)
-            copy.copy(pairs)
-            copy[2 * known + 1] = value
-            return Value(.map, of: copy)
-        }
-        let grown = try self.longer(pairs, by: 2)
-        grown[pairs.count] = key
-        grown[pairs.count + 1] = value
-        return Value(.map, of: grown)
-    }
-
-    /// Returns the given elements extended by `count` additional slots.
-    mutating func longer(_ elements: Elements, by count: Int) throws(Code) -> Elements {
-        let stride = MemoryLayout<Value>.stride
-        if unsafe self.arena.extend(unsafe UnsafeRawPointer(elements.start + elements.count), by: count * stride) {
-            return unsafe Elements(start: elements.start, count: elements.count + count)
-        }
-        try self.count(elements.count)
-        let copy = try self.makeElements(elements.count + count)
-        copy.copy(elements)
-        return copy
     }
 
     /// Performs one half of `update`: the lookup before its function call (two arguments) or the store after it (three
@@ -184,7 +147,7 @@ extension Workspace {
             elements[count] = try self.key(members[index], builtin)
             count += 1
         }
-        return Value(.set, of: elements.slice(0, count))
+        return self.arena.indexed(Value(.set, of: elements.slice(0, count)))
     }
 
     /// Inserts a key into the table, and returns the key's index and whether it is new.
@@ -210,17 +173,12 @@ extension Workspace {
         let collection = arguments[0]
         let added = arguments.slice(1, arguments.count)
         switch collection.tag {
-        case .nil, .list:
-            let elements = collection.has(.nil) ? try self.makeElements(0) : collection.elements
-            let grown = try self.longer(elements, by: added.count)
-            grown.copy(added, to: elements.count)
-            return Value(.list, of: grown)
+        case .nil: return try self.adding(all: added, to: Value(.list, of: try self.makeElements(0)))
+        case .list: return try self.adding(all: added, to: collection)
         case .set:
             var set = collection
             for index in 0..<added.count where try self.memberIndex(of: added[index], in: set, .conj) == nil {
-                let grown = try self.longer(set.elements, by: 1)
-                grown[set.count] = try self.key(added[index], .conj)
-                set = Value(.set, of: grown)
+                set = try self.adding(try self.key(added[index], .conj), to: set)
             }
             return set
         case .map:

@@ -18,6 +18,7 @@ extension Workspace {
         case .distinct:
             let elements = try self.elements(arguments[0], builtin)
             let list = try self.makeElements(elements.count)
+            if let count = Self.copyDistinct(of: elements, to: list) { return Value(.list, of: list.slice(0, count)) }
             var table = EncodedKeySet()
             var count = 0
             for index in 0..<elements.count where try self.insert(elements[index], into: &table, builtin).isNew {
@@ -28,6 +29,32 @@ extension Workspace {
         default:
             return try self.grouped(arguments[1].elements, by: arguments[0].elements)
         }
+    }
+
+    /// Copies the distinct elements of a short list of integers and short strings, and returns their number.
+    private static func copyDistinct(of elements: Elements, to list: Elements) -> Int? {
+        guard elements.count < CollectionBuffer.minimumCount else { return nil }
+        var count: Int = 0
+        for index in 0..<elements.count {
+            let element: Value = elements[index]
+            guard element.has(.integer) || element.has(.string) && element.count <= 64 else { return nil }
+            if (0..<count).contains(where: { Value.areEqualScalars(element, list[$0], asKeys: true) }) { continue }
+            list[count] = element
+            count += 1
+        }
+        return count
+    }
+
+    private mutating func sorted(_ elements: Elements, byIntegers keys: Elements, sign: Int) throws(Code) -> Value {
+        let list: Elements = try self.makeElements(elements.count)
+        // The result first holds each key with its position. Inverting the bits reverses the order.
+        for index in 0..<list.count {
+            list[index] = Value(bits: sign > 0 ? keys[index].bits : ~keys[index].bits, meta: UInt64(index))
+        }
+        var buffer = unsafe UnsafeMutableBufferPointer(start: list.start, count: list.count)
+        unsafe buffer.sort { $0.integer < $1.integer }
+        for index in 0..<list.count { list[index] = elements[Int(list[index].meta)] }
+        return Value(.list, of: list)
     }
 
     /// Returns 1 for `<` and -1 for `>`.
@@ -55,7 +82,7 @@ extension Workspace {
             map[2 * index] = try self.key(elements[entry.first], .frequencies)
             map[2 * index + 1] = Value(entry.count)
         }
-        return Value(.map, of: map)
+        return self.arena.indexed(Value(.map, of: map))
     }
 
     /// Returns the elements sorted by their keys.
@@ -70,6 +97,9 @@ extension Workspace {
         let count = elements.count
         // This approximates the number of comparisons in a merge sort.
         try self.count(count * (Int.bitWidth - count.leadingZeroBitCount))
+        if (0..<count).allSatisfy({ keys[$0].has(.integer) }) {
+            return try self.sorted(elements, byIntegers: keys, sign: sign)
+        }
         var walk = ValueWalk(stepsLeft: self.allStepsLeft)
         var failure: ValueWalkError?
         let order = (0..<count).sorted { left, right in
@@ -115,6 +145,6 @@ extension Workspace {
             map[2 * group + 1].elements[sizes[group]] = elements[index]
             sizes[group] += 1
         }
-        return Value(.map, of: map)
+        return self.arena.indexed(Value(.map, of: map))
     }
 }

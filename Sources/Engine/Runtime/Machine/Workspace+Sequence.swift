@@ -20,11 +20,9 @@ extension Workspace {
             return Value(.list, of: builtin == .take ? elements.slice(0, cut) : elements.slice(cut, elements.count))
         case .concat: return try self.concat(arguments)
         case .append:
-            guard arguments[0].has(.nil) || arguments[0].has(.list) else {
-                return try self.append(try self.elements(arguments[0], builtin), arguments)
-            }
-            let isNil = arguments[0].has(.nil)
-            return try self.append(isNil ? try self.makeElements(0) : arguments[0].elements, arguments)
+            let list: Value =
+                arguments[0].has(.list) ? arguments[0] : Value(.list, of: try self.elements(arguments[0], builtin))
+            return try self.adding(all: arguments.slice(1, arguments.count), to: list)
         case .cons:
             let elements = try self.elements(arguments[1], builtin)
             let list = try self.makeElements(elements.count + 1)
@@ -39,13 +37,6 @@ extension Workspace {
         case .range: return try self.makeRange(arguments)
         default: return try self.zip(arguments)
         }
-    }
-
-    private mutating func append(_ elements: Elements, _ arguments: Elements) throws(Code) -> Value {
-        let added = arguments.slice(1, arguments.count)
-        let grown = try self.longer(elements, by: added.count)
-        grown.copy(added, to: elements.count)
-        return Value(.list, of: grown)
     }
 
     private mutating func countElements(_ value: Value) throws(Code) -> Value {
@@ -95,14 +86,13 @@ extension Workspace {
 
     /// Returns the bounds of a `range`, after checking the argument types and then the step.
     func range(_ arguments: Elements) throws(Code) -> (start: Int64, end: Int64, step: Int64) {
-        var numbers: [Int64] = []
-        for index in 0..<arguments.count { numbers.append(try self.integer(arguments[index], .range)) }
-        if numbers.count == 1 { return (0, numbers[0], 1) }
-        let step = numbers.count == 3 ? numbers[2] : 1
+        for index in 0..<arguments.count { _ = try self.integer(arguments[index], .range) }
+        if arguments.count == 1 { return (0, arguments[0].integer, 1) }
+        let step = arguments.count == 3 ? arguments[2].integer : 1
         guard step != 0 else {
             throw .invalidArgument(operation: Builtin.range.name, reason: "the step must not be zero")
         }
-        return (numbers[0], numbers[1], step)
+        return (arguments[0].integer, arguments[1].integer, step)
     }
 
     private mutating func makeRange(_ arguments: Elements) throws(Code) -> Value {

@@ -125,8 +125,33 @@ extension Workspace {
         }
     }
 
+    /// The length up to which two scans of a text are faster than a search for each separator.
+    private static var shortTextBytes: Int { 128 }
+
+    private mutating func split(_ text: Bytes, at separator: UInt8) throws(Code) -> Value {
+        var count: Int = 1
+        for index in 0..<text.count { count &+= text[index] == separator ? 1 : 0 }
+        try self.count(count)
+        let list: Elements = try self.makeElements(count)
+        var (piece, start): (Int, Int) = (0, 0)
+        // The list first receives the end of each piece, which needs no branch.
+        for index in 0..<text.count {
+            list[piece].bits = UInt64(truncatingIfNeeded: index)
+            piece &+= text[index] == separator ? 1 : 0
+        }
+        list[piece].bits = UInt64(text.count)
+        for index in 0..<count {
+            let end = Int(list[index].integer)
+            (list[index], start) = (Value(.string, text: text.slice(start, end)), end &+ 1)
+        }
+        return Value(.list, of: list)
+    }
+
     /// Splits a string and returns all substrings as a list.
     mutating func split(_ arguments: Elements) throws(Code) -> Value {
+        if arguments[1].has(.string), arguments[1].count == 1, arguments[0].count <= Self.shortTextBytes {
+            return try self.split(try self.countedText(arguments[0], .split), at: arguments[1].text[0])
+        }
         let state = try self.makeElements(7)
         state[5] = arguments[0]
         state[6] = arguments[1]

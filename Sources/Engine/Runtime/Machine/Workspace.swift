@@ -26,6 +26,10 @@ package struct Workspace: ~Copyable {
     var matcher = RegularExpressionMatcher()
     var times = TimeCache()
     let regexes: [RegularExpression]
+    let routes: [BuiltinRoute] = BuiltinRoute.all
+
+    /// The error of an instruction that native code has delegated, which the machine has yet to raise.
+    var delegatedFailure: Code?
 
     init(limits: MachineLimits, regexes: [RegularExpression]) {
         self.arena = Arena(limitBytes: limits.memoryBytes)
@@ -48,7 +52,7 @@ package struct Workspace: ~Copyable {
     private static let sliceSteps = 1 << 16
 
     /// The remaining step budget for the current record, including the current slice.
-    var allStepsLeft: Int {
+    package internal(set) var allStepsLeft: Int {
         get { self.stepsLeft &+ self.stepsAfterSlice }
         set {
             self.stepsLeft = min(newValue &- self.preemptionMark, Self.sliceSteps)
@@ -63,6 +67,9 @@ package struct Workspace: ~Copyable {
     /// Deducts the steps of a traversal within the current slice, so that the check for cancellation is not postponed.
     @inline(__always)
     mutating func charge(_ walk: ValueWalk) { self.countUnchecked(self.allStepsLeft &- walk.stepsLeft) }
+
+    /// Returns the address of the field with which native code counts its steps.
+    mutating func stepsAddress() -> Int { unsafe Arena.address(&self.stepsLeft) }
 
     /// Starts the next slice of steps.
     @inline(never)

@@ -137,7 +137,7 @@ package struct Arena: ~Copyable {
 
     /// Returns whether an address is in the unpinned part of this arena, which garbage collection frees.
     func isCollected(_ address: UInt64) -> Bool {
-        for index in max(self.pinnedChunkCount - 1, 0)..<(unsafe self.chunks.count) {
+        for index in (max(self.pinnedChunkCount - 1, 0)..<(unsafe self.chunks.count)).reversed() {
             let chunk = unsafe self.chunks[index]
             let offset = address &- UInt64(UInt(bitPattern: chunk.baseAddress))
             guard offset < UInt64(chunk.count) else { continue }
@@ -189,6 +189,16 @@ package struct Arena: ~Copyable {
     private static func spoil(_ memory: UnsafeMutableRawBufferPointer) {
         unsafe _ = memory.initializeMemory(as: UInt8.self, repeating: 0xA5)
     }
+
+    /// Returns the addresses of the fields with which native code allocates.
+    mutating func fieldAddresses() -> (usedBytes: Int, cursor: Int, end: Int, lastEnd: Int) {
+        unsafe (
+            Self.address(&self.usedBytes), Self.address(&self.cursor), Self.address(&self.end),
+            Self.address(&self.lastEnd)
+        )
+    }
+
+    static func address<Field>(_ field: UnsafeMutablePointer<Field>) -> Int { Int(bitPattern: field) }
 
     // MARK: Chunks
 

@@ -5,7 +5,7 @@ extension Value {
     func entry(_ name: Bytes) -> Value? {
         for index in 0..<(self.has(.map) ? self.count : 0) {
             let key = self.pairs[2 * index]
-            if key.isTextKey, Bytes.areEqual(key.text, name) { return self.pairs[2 * index + 1] }
+            if key.isTextKey, key.text.matches(name) { return self.pairs[2 * index + 1] }
         }
         return nil
     }

@@ -135,6 +135,9 @@ extension Value {
 
     /// Returns the index of the map entry with the given key, or nil if there is none.
     package func entryIndex(of key: Value, walk: inout ValueWalk, depth: Int = 0) throws(ValueWalkError) -> Int? {
+        if let buffer = CollectionBuffer(of: self) {
+            return try buffer.position(of: key, among: self.count, walk: &walk, depth: depth)
+        }
         let pairs = self.pairs
         if key.isTextKey { return self.entryIndex(ofText: key.text, walk: &walk) }
         try walk.visit(self.count, depth: depth)
@@ -152,13 +155,16 @@ extension Value {
         walk.stepsLeft &-= self.count >> 3
         for index in 0..<self.count {
             let key = pairs[2 &* index]
-            if key.isTextKey, Bytes.areEqual(key.text, text) { return index }
+            if key.isTextKey, key.text.matches(text) { return index }
         }
         return nil
     }
 
     /// Returns the index of the list or set element that equals `value` under key equality.
     package func memberIndex(of value: Value, walk: inout ValueWalk, depth: Int = 0) throws(ValueWalkError) -> Int? {
+        if self.has(.set), let buffer = CollectionBuffer(of: self) {
+            return try buffer.position(of: value, among: self.count, walk: &walk, depth: depth)
+        }
         let members = self.elements
         try walk.visit(self.count, depth: depth)
         for index in 0..<members.count

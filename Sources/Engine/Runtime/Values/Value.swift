@@ -4,7 +4,7 @@
 /// | ------ | -----: | ---------------------------------------------------------------------------------- |
 /// | `bits` | 0…63   | the integer, the float's bit pattern, 0/1 for a boolean, or an address             |
 /// | `meta` | 0…7    | ``Tag``                                                                            |
-/// |        | 8…15   | tag-specific flags, or 0                                                           |
+/// |        | 8…15   | 1 if a collection has a ``CollectionBuffer``, otherwise 0                          |
 /// |        | 16…63  | length in bytes of text, number of elements of a collection, otherwise 0           |
 ///
 /// Strings, symbols and keywords point to UTF-8 bytes in an input block, a program's constants or an ``Arena``. The

@@ -142,11 +142,19 @@ private struct ValueDecoder {
             throw .truncated(offset: self.offset)
         }
         guard let elements = arena.makeElements(count) else { throw .outOfMemory }
-        self.pendingElementCount += count
+        let (bytes, pending): (Bytes, Int) = (self.bytes, self.pendingElementCount)
+        var offset: Int = self.offset
         for index in 0..<count {
-            self.pendingElementCount -= 1
+            if offset &+ 9 <= bytes.count, bytes[offset] == ValueCodec.Mark.integer {
+                elements[index] = Value(.integer, bits: bytes.littleEndian(UInt64.self, at: offset &+ 1))
+                offset &+= 9
+                continue
+            }
+            (self.offset, self.pendingElementCount) = (offset, pending &+ count &- index &- 1)
             elements[index] = try self.decode(in: &arena, depth: depth + 1)
+            offset = self.offset
         }
+        (self.offset, self.pendingElementCount) = (offset, pending)
         return Value(tag, of: elements)
     }
 }

@@ -149,18 +149,34 @@ struct ValueEncoder {
 
     /// Appends the elements of a collection.
     ///
-    /// Integers and text, the most common elements, take an inlined fast path.
+    /// Integers and short texts, the most common elements, take an inlined fast path.
     @inline(__always)
     private mutating func append(_ values: Elements, to buffer: inout ByteBuffer, depth: Int) throws(ValueWalkError) {
-        for index in 0..<values.count {
-            let value = values[index]
-            if value.has(.integer) {
-                self.append(number: value.bits, mark: ValueCodec.Mark.integer, to: &buffer)
-            } else if value.isText {
-                try self.append(value.text, mark: self.mark(ofText: value), to: &buffer, true)
-            } else {
-                try self.append(value, to: &buffer, isNested: true, depth: depth)
+        var index: Int = 0
+        while index < values.count {
+            // A local position avoids a store and a load of the buffer's length for each part.
+            var (end, spare) = unsafe (buffer.end, buffer.spareCount)
+            while index < values.count, case let value = values[index], value.count &+ 9 <= spare {
+                var size: Int = 9
+                if value.has(.integer) {
+                    unsafe end[0] = ValueCodec.Mark.integer
+                    unsafe UnsafeMutableRawPointer(end + 1).storeBytes(of: value.bits.littleEndian, as: UInt64.self)
+                } else {
+                    guard value.isText, value.count <= UInt8.max else { break }
+                    unsafe end[0] = self.mark(ofText: value)
+                    unsafe UnsafeMutableRawPointer(end + 1).storeBytes(
+                        of: UInt32(value.count).littleEndian,
+                        as: UInt32.self
+                    )
+                    unsafe value.text.copy(to: end + 5)
+                    size = 5 &+ value.count
+                }
+                unsafe end += size
+                (spare, index) = (spare &- size, index &+ 1)
             }
+            unsafe buffer.accept(upTo: end)
+            if index < values.count { try self.append(values[index], to: &buffer, isNested: true, depth: depth) }
+            index &+= 1
         }
     }
 

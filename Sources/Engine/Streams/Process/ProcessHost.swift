@@ -41,7 +41,13 @@ struct ProcessHost: ~Copyable, MachineHost {
     /// Its address is stable for the duration of a call.
     private var kept: Bytes?
     private(set) var change = Change.none
-    private(set) var written = ByteBuffer()
+    var written = ByteBuffer()
+
+    /// The key's state if it is kept decoded.
+    var decoded: DecodedState?
+
+    /// The new state if it was added to ``decoded`` instead of being encoded.
+    private(set) var decodedValue: Value?
 
     /// The buffer in which a new state is encoded, so that a failure leaves ``written`` unchanged.
     private var encoding = ByteBuffer()
@@ -135,6 +141,8 @@ struct ProcessHost: ~Copyable, MachineHost {
     // MARK: State
 
     private func state(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
+        if self.change == .none, let decoded = self.decoded { return decoded.value }
+        if self.change == .set, let value = self.decodedValue { return value }
         // Copy a value that was set in this call, since it may be overwritten while in use. The stored state does not
         // change and can be borrowed.
         let (bytes, text): (Bytes?, ValueCodec.TextStorage) =
@@ -169,6 +177,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             self.change = .removed
             return
         }
+        if let added = self.decoded?.add(value) { return (self.change, self.decodedValue) = (.set, added) }
         self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
         do {
             try ValueCodec.encode(value, into: &self.encoding)
@@ -184,7 +193,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             throw EvaluationError(.invalidArgument(operation: "set-state", reason: reason + limit), at: range)
         }
         swap(&self.encoding, &self.written)
-        self.change = .set
+        (self.change, self.decodedValue) = (.set, nil)
     }
 
     private mutating func setTimer(_ value: Value, name: Value?, at range: SourceRange) throws(EvaluationError) {
@@ -245,7 +254,7 @@ struct ProcessHost: ~Copyable, MachineHost {
 /// The resource limits for each key.
 enum ProcessLimits {
     /// The maximum size of the encoded state in bytes.
-    static let stateBytes = 16 << 20
+    static let stateBytes = DecodedState.encodedBytesLimit
 
     /// The maximum number of timers with distinct firing times per key.
     static let timers = 10_000

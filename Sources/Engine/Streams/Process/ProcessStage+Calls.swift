@@ -1,3 +1,5 @@
+internal import WireFormat
+internal import CKernels
 internal import ConnectorKit
 internal import FluentSyntax
 
@@ -22,6 +24,28 @@ extension ProcessStage where Store: ~Copyable {
             _ = try machine.call(onEvent, event)
         }
         return true
+    }
+
+    /// The number of keys up to which their states are assumed to be in the processor's cache.
+    private static var cachedKeysLimit: Int { 2_048 }
+
+    /// Looks up the keys of the next rows in short loops, in which the cache misses overlap.
+    mutating func prefetchStates(of batch: RecordBatch, from start: Int) {
+        guard self.store.keyCount > Self.cachedKeysLimit else { return self.joining.prefetchedOffset = .max }
+        for pass in 0..<2 {
+            var offset: Int = start
+            for _ in 0..<16 where offset < batch.count {
+                let row = unsafe RecordRow(batch.base + offset)
+                let key = unsafe StateKey(KeyWords(a: row.a, b: row.b), longKey: row.keyBytes > 0 ? row.key : nil)
+                offset += row.size
+                if pass == 0 {
+                    self.store.prefetch(key)
+                } else if let state = self.store.state(of: key)?.value {
+                    for line in 0...min(state.count / 64 + 1, 3) { unsafe weir_prefetch(state.start + 64 * line) }
+                }
+            }
+            self.joining.prefetchedOffset = offset
+        }
     }
 
     /// Fires the key's earliest named timer if the timer is overdue relative to the record's event time.
@@ -80,7 +104,7 @@ extension ProcessStage where Store: ~Copyable {
 
     /// Loads a key's named timers and returns its user state.
     @inline(__always)
-    private mutating func load(_ key: StateKey) throws(EngineError) -> StoredState? {
+    mutating func load(_ key: StateKey) throws(EngineError) -> StoredState? {
         do {
             return try self.named.load(self.store.state(of: key))
         } catch {
@@ -106,6 +130,8 @@ extension ProcessStage where Store: ~Copyable {
             state: isAlive ? stored?.value : nil,
             timersLeft: onTimer == nil ? 0 : ProcessLimits.timers - self.store.timerCount(of: key)
         )
+        let decoded = self.decoded.state(for: stored?.value)
+        if isAlive, let decoded { self.machine.host.decoded = decoded }
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
         do throws(EvaluationError) {
             try body(&self.machine)
@@ -120,6 +146,7 @@ extension ProcessStage where Store: ~Copyable {
             // A named timer counts as fired even if its handler failed.
             self.machine.host.discardChanges()
         }
+        self.commitDecoded(decoded, of: key, stored?.value)
         // Timers set after the final watermark are ignored, because they could keep firing forever.
         let setsTimers = record != nil || self.watermark != WatermarkTracker.end
         let writtenAt = max(stored?.writtenAt ?? time, time)

@@ -80,9 +80,9 @@ struct JoinProgress {
 }
 
 extension ProcessStage where Store: ~Copyable {
-    /// Prefetches the buffered records of the keys in the next rows, if the operation is a join.
-    mutating func prefetchJoinKeys(of batch: RecordBatch, from start: Int) {
-        guard let store = self.joinStore else { return self.joining.prefetchedOffset = .max }
+    /// Prefetches the buffered records or the states of the keys in the next rows.
+    mutating func prefetchKeys(of batch: RecordBatch, from start: Int) {
+        guard let store = self.joinStore else { return self.prefetchStates(of: batch, from: start) }
         self.joining.hashes.removeAll(keepingCapacity: true)
         var offset = start
         while offset < batch.count, self.joining.hashes.count < 32 {

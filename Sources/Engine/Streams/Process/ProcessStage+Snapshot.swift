@@ -208,6 +208,7 @@ extension ProcessStage where Store: ~Copyable {
     ///
     /// - Important: The next snapshot must not be taken until this checkpoint has completed or been aborted.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
+        try self.storeDecoded()
         let stage = StatePiece(
             name: "stage",
             id: PieceID(checkpoint: checkpoint, index: 0),

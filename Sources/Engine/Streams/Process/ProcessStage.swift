@@ -23,6 +23,9 @@ struct ProcessSettings: Sendable {
     /// The out-of-orderness bound for records, in milliseconds.
     let disorder: Int64
     let keyCheck: JoinKeyCheck?
+
+    /// The memory for the state of one subtask.
+    var stateBytes: Int = 64 << 20
 }
 
 /// One subtask of a keyed stage, which processes records in arrival order and fires timers as event time advances.
@@ -36,6 +39,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let settings: ProcessSettings
     var machine: Machine<ProcessHost>
     var store: Store
+    var decoded: DecodedStates
     var pieces = KeyedPieces()
 
     /// The buffered records if the operation is a join, in which case `store` stays empty.
@@ -121,6 +125,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.settings = settings
         self.machine = machine
         self.store = store
+        self.decoded = DecodedStates(stateBytes: settings.stateBytes)
         self.joinStore = joinStore
         self.routing = routing
         self.subtask = subtask
@@ -138,7 +143,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         if let joinStore = self.joinStore { return joinStore.metrics }
         return StoreMetrics(
             keyCount: self.store.keyCount,
-            memoryBytes: self.store.bytes,
+            memoryBytes: self.store.bytes + self.decoded.byteCount,
             diskBytes: self.store.diskBytes,
             spills: self.store.spills
         )
@@ -183,6 +188,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     ///
     /// - Returns: False if there is nothing left to do.
     package mutating func step() throws(EngineError) -> Bool {
+        if self.decoded.isStale { try self.storeDecoded() }
         if self.hasDueTimer, try self.fireSome() { return true }
         self.hasDueTimer = false
         if let batch = self.batch {
@@ -201,7 +207,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 self.batch = nil
                 return
             }
-            if self.offset >= self.joining.prefetchedOffset { self.prefetchJoinKeys(of: batch, from: self.offset) }
+            if self.offset >= self.joining.prefetchedOffset { self.prefetchKeys(of: batch, from: self.offset) }
             let row = unsafe RecordRow(batch.base + self.offset)
             let payload = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
             let (time, record, trailer): (Int64, Bytes, Bytes)

@@ -20,6 +20,8 @@ package protocol KeyedStateStore: CheckpointedKeys, ~Copyable {
     mutating func relieve() throws(SpillError)
 
     /// Returns the state of a key, which is valid until the store changes.
+    ///
+    /// Without ``fetch(_:)``, it returns nil for a key that is only on disk.
     func state(of key: StateKey) -> StoredState?
 
     /// Replaces the state of the given key.

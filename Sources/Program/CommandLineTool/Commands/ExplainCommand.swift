@@ -1,3 +1,4 @@
+internal import NativeCode
 import ArgumentParser
 import ConnectorCatalog
 import FluentSyntax
@@ -69,6 +70,9 @@ struct ExplainCommand: ToolCommand {
         case .success(let plans):
             let text = self.text(of: plans, source: checked.source)
             console.write(text: self.json ? text : PlainText.lines(text))
+            if let problem = NativeCompiler.problem {
+                console.note("note: hot loops are interpreted, because \(problem)")
+            }
             return .done
         case .failure(.refused(let diagnostics)):
             console.note(DiagnosticReport(source: checked.source, diagnostics: diagnostics).text)

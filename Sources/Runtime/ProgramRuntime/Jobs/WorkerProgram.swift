@@ -1,3 +1,4 @@
+internal import NativeCode
 package import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
@@ -220,6 +221,7 @@ extension MachineLimits {
     fileprivate init(_ description: JobDescription) {
         self.init(steps: description.recordSteps, memoryBytes: description.recordMemoryBytes)
         self.warnings = DataWarnings()
+        self.nativeCode = NativeCompiler.source(recordBytes: self.memoryBytes)
         self.timeZones = TimeZones(data: description.timeZones)
         self.jobData = JobDataAccess { .success(RemoteEventualStore.ofParent) }
     }

@@ -1,0 +1,111 @@
+/// The decoded state of one key, whose large collections grow in place.
+///
+/// A new state shares its unchanged parts with the old one. Nothing is overwritten, so a failed call changes nothing.
+final class DecodedState {
+    private struct Entry {
+        let value: Value
+        var encodedBytes: Int
+        var height: Int = 0
+    }
+
+    let number: Int
+
+    /// The key, in the encoding of its stage.
+    let key: [UInt8]
+    var value: Value = .nil
+    var writeCount: Int = 0
+
+    /// The memory use that its stage has counted.
+    var countedBytes: Int = 0
+    private var arena: Arena
+    private var initialBytes: Int = 0
+
+    static var encodedBytesLimit: Int { 16 << 20 }
+
+    /// The size of the tag and the length that precede a nested string or collection in the encoding.
+    private static var prefixBytes: Int { 5 }
+
+    init?(_ value: Value, number: Int, key: [UInt8], limitBytes: Int) {
+        (self.number, self.key) = (number, key)
+        self.arena = Arena(limitBytes: limitBytes, firstBytes: 4 << 10)
+        guard let copy = self.add(value) else { return nil }
+        (self.value, self.initialBytes) = (copy, self.arena.usedBytes)
+    }
+
+    /// An upper estimate of the memory use, including the unused part of the arena.
+    var byteCount: Int { self.arena.usedBytes + min(self.arena.usedBytes, 4 << 20) + (4 << 10) + self.key.count }
+
+    /// Whether most of the memory may be garbage, which only decoding the state again removes.
+    var isWorn: Bool { self.arena.usedBytes > 4 * self.initialBytes }
+
+    static func owner(of buffer: CollectionBuffer) -> DecodedState? {
+        guard let address = unsafe UnsafeRawPointer(bitPattern: buffer.header.owner) else { return nil }
+        return unsafe Unmanaged<DecodedState>.fromOpaque(address).takeUnretainedValue()
+    }
+
+    /// Copies the new parts of a state, or returns nil if it is no collection, cannot be encoded or does not fit.
+    func add(_ state: Value) -> Value? { state.isCollection ? self.add(state, depth: 0)?.value : nil }
+
+    /// Appends an element or entry to one of the state's buffers, which must have spare capacity.
+    func append(_ first: Value, _ second: Value, to buffer: CollectionBuffer) -> Value? {
+        guard let first = self.add(first, depth: 1), let second = self.add(second, depth: 1) else { return nil }
+        buffer.header.encodedBytes += first.encodedBytes + (buffer.value.has(.map) ? second.encodedBytes : 0)
+        buffer.header.height = max(buffer.header.height, first.height + 1, second.height + 1)
+        return buffer.append(first.value, second.value)
+    }
+
+    private func contains(_ value: Value, byteCount: Int) -> Bool {
+        self.arena.isCollected(value.bits) && self.arena.isCollected(value.bits + UInt64(max(byteCount - 1, 0)))
+    }
+
+    private func add(_ value: Value, depth: Int) -> Entry? {
+        if value.isScalar { return Entry(value: value, encodedBytes: value.isNumber ? 9 : 1) }
+        if value.isText || value.has(.longInteger) {
+            let copy: Value? =
+                self.contains(value, byteCount: value.count)
+                ? value : self.arena.makeText(value.tag, copying: value.text)
+            return copy.map { Entry(value: $0, encodedBytes: Self.prefixBytes + value.count) }
+        }
+        guard value.isCollection, depth <= ValueWalk.depthLimit else { return nil }
+        guard let header = CollectionBuffer(of: value)?.header, header.owner != 0, header.count == value.count else {
+            return self.add(collection: value, depth: depth)
+        }
+        let fits: Bool =
+            header.encodedBytes <= Self.encodedBytesLimit && depth + header.height - 1 <= ValueWalk.depthLimit
+        return fits ? Entry(value: value, encodedBytes: header.encodedBytes, height: header.height) : nil
+    }
+
+    private func add(collection: Value, depth: Int) -> Entry? {
+        let parts: Elements = collection.parts
+        var (copy, buffer): (Value, CollectionBuffer?) = (collection, nil)
+        if !self.contains(collection, byteCount: parts.count * MemoryLayout<Value>.stride) {
+            if collection.count >= CollectionBuffer.minimumCount {
+                buffer = CollectionBuffer(copying: collection, capacity: 2 * collection.count, in: &self.arena)
+            }
+            guard
+                let space = buffer?.value ?? self.arena.makeElements(parts.count).map({ Value(collection.tag, of: $0) })
+            else { return nil }
+            copy = space
+        }
+        var entry = Entry(value: copy, encodedBytes: Self.prefixBytes, height: 1)
+        for index in 0..<parts.count {
+            guard let part = self.add(parts[index], depth: depth + 1) else { return nil }
+            copy.parts[index] = part.value
+            (entry.encodedBytes, entry.height) = (
+                entry.encodedBytes + part.encodedBytes, max(entry.height, part.height + 1)
+            )
+            guard entry.encodedBytes <= Self.encodedBytesLimit else { return nil }
+        }
+        guard let buffer else { return entry }
+        buffer.header.owner = UInt(bitPattern: unsafe Unmanaged.passUnretained(self).toOpaque())
+        (buffer.header.encodedBytes, buffer.header.height) = (entry.encodedBytes, entry.height)
+        return entry
+    }
+
+    func encode(into buffer: inout ByteBuffer) {
+        buffer.removeAll()
+        guard (try? ValueCodec.encode(self.value, into: &buffer)) != nil else {
+            preconditionFailure("a decoded state accepts only values that can be encoded")
+        }
+    }
+}
