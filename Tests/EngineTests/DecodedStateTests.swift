@@ -55,6 +55,16 @@ import Testing
         }
     }
 
+    @Test func `a state is not kept decoded if it fits only because its parts are shared`() throws {
+        var workspace = Workspace(limits: MachineLimits(), regexes: [])
+        let list = try workspace.makeList(Array(repeating: .true, count: 300))
+        let state = try #require(DecodedState(list, number: 0, key: [], limitBytes: 1 << 20))
+
+        let shared = try workspace.makeList(Array(repeating: state.value, count: 300))
+
+        #expect(state.add(shared) == nil)
+    }
+
     @Test(arguments: [Value.Tag.list, .set, .map])
     func `a collection in a decoded state grows without being copied`(tag: Value.Tag) throws {
         var workspace = Workspace(limits: MachineLimits(), regexes: [])

@@ -22,6 +22,27 @@ import Testing
         #expect(result.outcome.description == "200000")
     }
 
+    @Test func `a hash index does not count towards the memory limit`() throws {
+        let (program, function, _) = try MachineRunner.compileMap("(lambda (line) (frequencies (split line \"\")))")
+        var machine = Machine(program: program, host: MachineTestHost())
+        func usedBytes(_ count: UInt8) throws -> Int {
+            machine.beginRecord()
+            let line = machine.workspace.arena.text(.string, String(decoding: 0..<count, as: UTF8.self))
+            _ = try machine.call(function, line)
+            return machine.workspace.arena.usedBytes
+        }
+
+        let growth = try usedBytes(32) - usedBytes(31)
+
+        #expect(growth == 2 * MemoryLayout<Value>.stride)
+    }
+
+    @Test func `keys with one hash are compared only once`() {
+        let program = "(let ((s (set (for (i (range 130)) [[[i]]])))) (any? (lambda (_) (get s [[[-1]]])) (range 100)))"
+
+        #expect(MachineRunner.run(program, limits: MachineLimits(steps: 60_000)).outcome.description == "false")
+    }
+
     @Test func `keys with one hash are still found`() {
         let program =
             "(let ((all (for (i (range 300)) [[[i]]])) (s (set all))) [(all? (lambda (k) (contains? s k)) all) (get s [[[300]]])])"

@@ -19,7 +19,11 @@ extension Workspace {
         if unsafe needsIndex || !self.arena.extend(parts.start + parts.count, by: width * MemoryLayout<Value>.stride) {
             try self.count(parts.count)
             if needsIndex || isLarge && collection.has(.list),
-                let copy = CollectionBuffer(copying: collection, capacity: collection.count * 3 / 2, in: &self.arena)
+                let copy = self.arena.buffer(
+                    copying: collection,
+                    capacity: collection.count * 3 / 2,
+                    countedParts: grown.count
+                )
             {
                 return copy.append(first, second)
             }

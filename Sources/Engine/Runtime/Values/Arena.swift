@@ -93,6 +93,9 @@ package struct Arena: ~Copyable {
         return true
     }
 
+    /// Excludes a part of the last allocation from ``usedBytes``, which must remain positive.
+    mutating func discount(_ byteCount: Int) { self.usedBytes -= byteCount }
+
     /// Frees all values in the arena.
     @inline(__always)
     package mutating func reset() {

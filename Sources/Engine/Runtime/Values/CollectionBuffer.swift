@@ -14,7 +14,10 @@ struct CollectionBuffer {
 
         /// The size of the encoding and the depth of nesting, which only an owner maintains.
         var encodedBytes: Int = 0
-        var height: Int = 0
+        var height: Int32 = 0
+
+        /// The number of values that decoding would allocate, which only an owner maintains.
+        var partCount: Int32 = 0
     }
 
     /// The number of entries from which a buffer is cheaper than copies and linear searches.
@@ -123,10 +126,9 @@ struct CollectionBuffer {
     func position(of key: Value, among count: Int, walk: inout ValueWalk, depth: Int) throws(ValueWalkError) -> Int? {
         let (parts, mask): (Elements, Int) = (self.value.parts, self.header.slotCount &- 1)
         let hash = Int(truncatingIfNeeded: key.keyHash())
-        for probe in 0..<Self.probeLimit &+ count {
-            let position: Int =
-                probe < Self.probeLimit ? Int(unsafe self.slots[(hash &+ probe) & mask]) &- 1 : probe &- Self.probeLimit
-            if position < 0 { return nil }
+        let runLength: Int? = (0..<Self.probeLimit).first { unsafe self.slots[(hash &+ $0) & mask] == 0 }
+        for probe in 0..<(runLength ?? count) {
+            let position: Int = runLength == nil ? probe : Int(unsafe self.slots[(hash &+ probe) & mask]) &- 1
             guard position < count else { continue }
             try walk.visit(1, depth: depth)
             if try Value.areEqual(parts[position &* self.width], key, asKeys: true, walk: &walk, depth: depth + 1) {
@@ -162,13 +164,23 @@ extension Arena {
     /// Returns a large map or set with a hash index if there is space for it, and any other collection unchanged.
     mutating func indexed(_ collection: Value) -> Value {
         guard collection.count >= CollectionBuffer.minimumCount, !collection.has(.list) else { return collection }
-        return CollectionBuffer(copying: collection, capacity: collection.count, in: &self)?.value ?? collection
+        return self.buffer(copying: collection, capacity: collection.count, countedParts: 0)?.value ?? collection
+    }
+
+    /// Copies a collection to a buffer, of which only `countedParts` values count towards the memory limit.
+    ///
+    /// A program therefore fits in the limit if it would fit without buffers.
+    mutating func buffer(copying collection: Value, capacity: Int, countedParts: Int) -> CollectionBuffer? {
+        let countedBytes: Int = self.usedBytes + countedParts * MemoryLayout<Value>.stride
+        guard let buffer = CollectionBuffer(copying: collection, capacity: capacity, in: &self) else { return nil }
+        self.discount(self.usedBytes - countedBytes)
+        return buffer
     }
 
     /// Returns a shallow copy of a collection, which keeps its buffer if there is space for it.
     mutating func copy(collection: Value) -> Value? {
         if let header = CollectionBuffer(of: collection)?.header, header.count == collection.count,
-            let copy = CollectionBuffer(copying: collection, capacity: header.capacity, in: &self)
+            let copy = self.buffer(copying: collection, capacity: header.capacity, countedParts: collection.parts.count)
         {
             return copy.value
         }

@@ -2,10 +2,11 @@
 ///
 /// A new state shares its unchanged parts with the old one. Nothing is overwritten, so a failed call changes nothing.
 final class DecodedState {
-    private struct Entry {
+    fileprivate struct Entry {
         let value: Value
         var encodedBytes: Int
-        var height: Int = 0
+        var height: Int32 = 0
+        var partCount: Int32 = 0
     }
 
     let number: Int
@@ -48,8 +49,10 @@ final class DecodedState {
 
     /// Appends an element or entry to one of the state's buffers, which must have spare capacity.
     func append(_ first: Value, _ second: Value, to buffer: CollectionBuffer) -> Value? {
-        guard let first = self.add(first, depth: 1), let second = self.add(second, depth: 1) else { return nil }
+        guard self.fits(Entry(buffer)), let first = self.add(first, depth: 1), let second = self.add(second, depth: 1)
+        else { return nil }
         buffer.header.encodedBytes += first.encodedBytes + (buffer.value.has(.map) ? second.encodedBytes : 0)
+        buffer.header.partCount += first.partCount + second.partCount + (buffer.value.has(.map) ? 2 : 1)
         buffer.header.height = max(buffer.header.height, first.height + 1, second.height + 1)
         return buffer.append(first.value, second.value)
     }
@@ -67,12 +70,18 @@ final class DecodedState {
             return copy.map { Entry(value: $0, encodedBytes: Self.prefixBytes + value.count) }
         }
         guard value.isCollection, depth <= ValueWalk.depthLimit else { return nil }
-        guard let header = CollectionBuffer(of: value)?.header, header.owner != 0, header.count == value.count else {
+        guard let buffer = CollectionBuffer(of: value), buffer.header.owner != 0, buffer.header.count == value.count
+        else {
             return self.add(collection: value, depth: depth)
         }
-        let fits: Bool =
-            header.encodedBytes <= Self.encodedBytesLimit && depth + header.height - 1 <= ValueWalk.depthLimit
-        return fits ? Entry(value: value, encodedBytes: header.encodedBytes, height: header.height) : nil
+        let entry = Entry(buffer)
+        return self.fits(entry) && depth + Int(entry.height) - 1 <= ValueWalk.depthLimit ? entry : nil
+    }
+
+    /// Returns whether a value can be stored, and easily decoded after a checkpoint, which copies its shared parts.
+    private func fits(_ entry: Entry) -> Bool {
+        entry.encodedBytes <= Self.encodedBytesLimit
+            && Int(entry.partCount) * MemoryLayout<Value>.stride <= self.arena.limitBytes / 4
     }
 
     private func add(collection: Value, depth: Int) -> Entry? {
@@ -94,11 +103,13 @@ final class DecodedState {
             (entry.encodedBytes, entry.height) = (
                 entry.encodedBytes + part.encodedBytes, max(entry.height, part.height + 1)
             )
-            guard entry.encodedBytes <= Self.encodedBytesLimit else { return nil }
+            entry.partCount += part.partCount + 1
+            guard self.fits(entry) else { return nil }
         }
         guard let buffer else { return entry }
         buffer.header.owner = UInt(bitPattern: unsafe Unmanaged.passUnretained(self).toOpaque())
         (buffer.header.encodedBytes, buffer.header.height) = (entry.encodedBytes, entry.height)
+        buffer.header.partCount = entry.partCount
         return entry
     }
 
@@ -107,5 +118,17 @@ final class DecodedState {
         guard (try? ValueCodec.encode(self.value, into: &buffer)) != nil else {
             preconditionFailure("a decoded state accepts only values that can be encoded")
         }
+    }
+}
+
+extension DecodedState.Entry {
+    fileprivate init(_ buffer: CollectionBuffer) {
+        let header: CollectionBuffer.Header = buffer.header
+        self.init(
+            value: buffer.value,
+            encodedBytes: header.encodedBytes,
+            height: header.height,
+            partCount: header.partCount
+        )
     }
 }

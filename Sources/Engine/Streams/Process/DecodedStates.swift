@@ -24,7 +24,7 @@ struct DecodedStates {
     /// Creates a cache for a stage with the given memory for state.
     ///
     /// The upper bound limits the pause before a checkpoint.
-    init(stateBytes: Int) { self.limitBytes = min(stateBytes / 4, 64 << 20) }
+    init(stateBytes: Int) { self.limitBytes = min(stateBytes / 4, 512 << 20) }
 
     /// Whether so many states have been refused that the present ones should make way.
     var isStale: Bool { self.refusedBytes > 16 * max(self.limitBytes, self.byteCount) }
