@@ -163,6 +163,7 @@ let base: [Target] = [
     target("Base/Calendars"),
     target("Base/Counters"),
     target("Base/Units"),
+    target("Base/Encodings", ["CDigests"]),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
@@ -194,7 +195,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars", "Counters", "MemoryShare", "Pieces", "SimulationSwitch",
+            "Calendars", "Counters", "Encodings", "MemoryShare", "Pieces", "SimulationSwitch",
         ]
     )
 ]
@@ -203,7 +204,7 @@ let query: [Target] = [
     target("Query/Columns", ["CKernels", "Calendars"]),
     target(
         "Query/Expressions",
-        ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
+        ["CColumnKernels", "Calendars", "Columns", "CoreTypes", "Encodings", "RegularExpressions"]
     ),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"]),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
@@ -270,7 +271,7 @@ let cluster: [Target] = [
 ]
 
 let services: [Target] = [
-    target("Services/Outbound/HTTPCore", ["Calendars"]),
+    target("Services/Outbound/HTTPCore", ["Calendars", "Encodings"]),
     target(
         "Services/Outbound/HTTPCalls",
         ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1, "Locks"] + nio,
@@ -287,7 +288,7 @@ let services: [Target] = [
         "Services/Outbound/RemoteStorage",
         [
             "CDigests", "CSHA256", "Calendars", "ConnectorKit", "CoreTypes", "Environment", "HTTPCalls", "HTTPCore",
-            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat", "Locks",
+            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat", "Locks", "Encodings",
         ]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
@@ -323,7 +324,7 @@ let services: [Target] = [
             "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore", "Locks",
         ]
     ),
-    target("Services/Serving/ServingCore", ["CoreTypes", "WireFormat", "FluentSyntax", "Engine"]),
+    target("Services/Serving/ServingCore", ["CoreTypes", "Encodings", "WireFormat", "FluentSyntax", "Engine"]),
     target(
         "Services/Serving/ServingService",
         [
@@ -393,7 +394,7 @@ let services: [Target] = [
         ],
         isCold: true
     ),
-    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "Expressions", "SQLBinder", "SQLSyntax"]),
+    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "Encodings", "Expressions", "SQLBinder", "SQLSyntax"]),
     target(
         "Services/SQL/SQLServer",
         [

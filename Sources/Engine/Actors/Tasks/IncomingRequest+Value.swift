@@ -1,28 +1,5 @@
+internal import Encodings
 internal import FluentSyntax
-
-/// A decoder for percent-encoding (RFC 3986 §2.1).
-package enum PercentDecoding {
-    /// Returns the decoded bytes, or nil if a `%` is not followed by two hexadecimal digits.
-    package static func decode(_ text: some Sequence<UInt8>, plusIsSpace: Bool) -> [UInt8]? {
-        var (decoded, bytes) = ([UInt8](), text.makeIterator())
-        while let byte = bytes.next() {
-            guard byte == UInt8(ascii: "%") else {
-                decoded.append(plusIsSpace && byte == UInt8(ascii: "+") ? UInt8(ascii: " ") : byte)
-                continue
-            }
-            guard let high = bytes.next().flatMap(self.digit), let low = bytes.next().flatMap(self.digit) else {
-                return nil
-            }
-            decoded.append(high << 4 | low)
-        }
-        return decoded
-    }
-
-    private static func digit(_ byte: UInt8) -> UInt8? {
-        if byte &- UInt8(ascii: "0") < 10 { return byte - UInt8(ascii: "0") }
-        return (byte | 0x20) &- UInt8(ascii: "a") < 6 ? (byte | 0x20) - UInt8(ascii: "a") + 10 : nil
-    }
-}
 
 /// Conversion of a request to the value that a handler receives.
 extension IncomingRequest {
@@ -109,7 +86,7 @@ extension IncomingRequest {
         for field in fields {
             let name = field.prefix { $0 != UInt8(ascii: "=") }
             let parts = [name, field.dropFirst(name.count + 1)].map {
-                PercentDecoding.decode($0, plusIsSpace: true) ?? Array($0)
+                PercentEncoding.decoded($0, plusIsSpace: true) ?? Array($0)
             }
             let place = places[parts[0]] ?? places.count
             let value = try arena.string(parts[1])

@@ -130,7 +130,7 @@ extension Machine where Host: ~Copyable {
             unsafe self.stack[self.base &+ destination] = value
             return
         }
-        if builtin == .update {
+        if builtin == .update || builtin == .updateIn {
             let extras = try self.workspace.makeElements(count - 3)
             unsafe extras.copy(Elements(start: self.stack + first + 3, count: count - 3))
             self.growStack(to: first + 4)

@@ -116,7 +116,7 @@ extension Machine where Host: ~Copyable {
             .isFunction, .not:
             return .false
         case .isList: return .true
-        case .sum, .mean, .count, .min, .max, .countDistinct:
+        case .sum, .mean, .count, .min, .max, .countDistinct, .standardDeviation, .variance:
             guard arguments.count == 1 else { return nil }
             return try self.aggregate(builtin, arguments)
         case .first: return try self.pull(Int(arguments[0].bits), 0) ?? .nil

@@ -15,13 +15,14 @@ extension ProgramCompiler {
         defer { builder.nextRegister = mark }
         if Self.variesByCall(builtin) { self.parts.isRepeatable = false }
         switch builtin {
-        case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall:
+        case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .mapIndexed, .partitionBy,
+            .takeWhile, .dropWhile, .maxBy, .minBy:
             let call = HigherOrderCall(builtin: builtin, range: range, destination: destination)
             try self.compileElementwise(call, arguments, in: &builder)
         case .reduce, .fold:
             try self.compileReduce(builtin, arguments, to: destination, in: &builder, at: range)
-        case .update:
-            try self.compileUpdate(arguments, to: destination, in: &builder, at: range)
+        case .update, .updateIn:
+            try self.compileUpdate(builtin, arguments, to: destination, in: &builder, at: range)
         case .updateEntry: try self.compileEntryUpdate(arguments, to: destination, in: &builder, at: range)
         case .transaction: try self.compileTransaction(arguments, to: destination, in: &builder, at: range)
         case .apply:
@@ -146,7 +147,7 @@ extension ProgramCompiler {
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
         let range = call.range
-        let callee = try self.compileCallee(arguments[0], argumentCount: 1, in: &builder)
+        let callee = try self.compileCallee(arguments[0], argumentCount: call.builtin == .mapIndexed ? 2 : 1, in: &builder)
         // Only `sort-by` has an argument between the function and the sequence.
         let order = arguments.count == 3 ? try self.operand(arguments[1], in: &builder) : nil
         let sequence = arguments[arguments.count - 1]
@@ -159,7 +160,9 @@ extension ProgramCompiler {
         switch call.builtin {
         case .any, .all:
             try self.compileTest(call, callee, source, in: &builder)
-        case .sortBy, .groupBy:
+        case .mapIndexed, .takeWhile, .dropWhile: try self.compileScan(call, callee, source, in: &builder)
+        case .maxBy, .minBy: try self.compileBest(call, callee, source, in: &builder)
+        case .sortBy, .groupBy, .partitionBy:
             let count = order == nil ? 2 : 3
             let lists = builder.allocate(count)
             builder.emit(Instruction(.builderBegin, a: lists), range)
@@ -315,8 +318,9 @@ extension ProgramCompiler {
         return Expression(.variable(variable), range: expression.range)
     }
 
-    /// Compiles `(update m k f extra…)` as a lookup, a call and a store.
+    /// Compiles `(update m k f extra…)` or `update-in` as a lookup, a call and a store.
     private mutating func compileUpdate(
+        _ builtin: Builtin,
         _ arguments: [Expression],
         to destination: Int?,
         in builder: inout FunctionBuilder,
@@ -333,12 +337,12 @@ extension ProgramCompiler {
             try self.compile(extra, to: register, in: &builder)
             registers.append(register)
         }
-        let raw = Int(Builtin.update.rawValue)
+        let raw = Int(builtin.rawValue)
         builder.emit(Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: raw), range)
-        self.check(callee, for: .update, in: &builder, at: range)
+        self.check(callee, for: builtin, in: &builder, at: range)
         try self.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
         let register = destination ?? builder.allocate()
-        if let flag = arguments[0].variableID.flatMap({ builder.ownership[$0] }) {
+        if builtin == .update, let flag = arguments[0].variableID.flatMap({ builder.ownership[$0] }) {
             builder.emit(Instruction(.storeOwned, extra: Builtin.update.code, a: register, b: entry, c: flag), range)
         } else {
             builder.emit(Instruction(.builtin, extra: 3, a: register, b: entry, c: raw), range)
@@ -350,7 +354,8 @@ extension ProgramCompiler {
         let scope = self.makeScope([:])
         for builtin in Builtin.allCases where builtin.callsFunctions {
             switch builtin {
-            case .update: self.addStub(builtin, as: builtin, parameterCount: 4, scope: scope, Self.updateBody)
+            case .update, .updateIn:
+                self.addStub(builtin, as: builtin, parameterCount: 4, scope: scope) { Self.updateBody(builtin, $0) }
             case .reduce:
                 // `reduce` with three arguments is a `fold`.
                 self.addStub(builtin, as: .reduce, parameterCount: 2, scope: scope)
@@ -384,7 +389,7 @@ extension ProgramCompiler {
 
     /// Returns the body of the `update` stub, which takes a map, a key, a function and a list of that function's other
     /// arguments.
-    private static func updateBody(_ arguments: [Expression]) -> Expression {
+    private static func updateBody(_ builtin: Builtin, _ arguments: [Expression]) -> Expression {
         let range = FunctionBuilder.nowhere
         let old = Variable(id: -10, name: "old")
         let first = Expression(.list([Expression(.variable(old), range: range)]), range: range)
@@ -392,7 +397,7 @@ extension ProgramCompiler {
         let call = Expression(.builtin(.apply, arguments: [arguments[2], all]), range: range)
         let lambda = Lambda(name: "", parameters: [old], body: call, captured: [], range: range)
         let function = Expression(.lambda(lambda), range: range)
-        return Expression(.builtin(.update, arguments: [arguments[0], arguments[1], function]), range: range)
+        return Expression(.builtin(builtin, arguments: [arguments[0], arguments[1], function]), range: range)
     }
 }
 
@@ -400,7 +405,9 @@ extension Builtin {
     /// Whether the builtin is higher-order, and so runs as bytecode that calls a function rather than as native code.
     var callsFunctions: Bool {
         switch self {
-        case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .reduce, .fold, .update, .apply: true
+        case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .reduce, .fold, .update, .apply,
+            .updateIn, .mapIndexed, .partitionBy, .takeWhile, .dropWhile, .maxBy, .minBy:
+            true
         default: false
         }
     }

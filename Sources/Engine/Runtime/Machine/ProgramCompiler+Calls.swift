@@ -274,6 +274,6 @@ enum OperationCode {
 extension Builtin {
     /// The builtin's number as an operand.
     ///
-    /// It fits in a byte because there are fewer than 250 builtins.
+    /// Only the first 254 builtins have one, which include all that call functions or have their own instructions.
     var code: UInt8 { UInt8(self.rawValue) }
 }

@@ -73,7 +73,7 @@ extension ProgramCompiler {
     /// The builtins of ``Opcode/binary``, which must not collect garbage, because their arguments are not roots.
     private static let binaryBuiltins: [Builtin] = [
         .divide, .quotient, .remainder, .modulo, .equal, .notEqual, .less, .lessOrEqual, .greater, .greaterOrEqual,
-        .min, .max,
+        .min, .max, .bitAnd, .bitOr, .bitXor, .shiftLeft, .shiftRight, .shiftRightUnsigned,
         .nth, .get, .contains, .append, .conj, .cons,
     ]
 

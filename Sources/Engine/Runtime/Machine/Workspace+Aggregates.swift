@@ -5,6 +5,8 @@ struct Aggregate: ~Copyable {
     let builtin: Builtin
     var count: Int64 = 0
     var sum = NumberSum()
+    /// The mean so far, and the sum of the squared deviations from it.
+    var moments: (mean: Double, squares: Double) = (0, 0)
     /// The smallest or largest value so far.
     ///
     /// The caller must protect it from garbage collection.
@@ -146,6 +148,12 @@ extension Workspace {
             let isBetter = Self.holds(builtin == .min ? .less : .greater, value, aggregate.kept)
             let wins = isBetter || Value.winsTie(value, against: aggregate.kept, asMaximum: builtin == .max)
             if wins || (value.isNaN && !aggregate.kept.isNaN) { aggregate.kept = value }
+        case .standardDeviation, .variance:
+            // Welford's method, which SQL also uses, does not subtract large sums from each other.
+            let number: Double = try self.number(value, builtin)
+            let delta: Double = number - aggregate.moments.mean
+            aggregate.moments.mean += delta / Double(aggregate.count)
+            aggregate.moments.squares += delta * (number - aggregate.moments.mean)
         case .countDistinct:
             _ = try self.insert(value, into: &aggregate.distinct, builtin)
         default: break
@@ -165,6 +173,10 @@ extension Workspace {
                 self.limits.warnings?.checkExtreme(aggregate.kept, isMaximum: aggregate.builtin == .max)
             }
             return aggregate.kept
+        case .standardDeviation, .variance:
+            guard aggregate.count > 1 else { return .nil }
+            let variance: Double = aggregate.moments.squares / Double(aggregate.count - 1)
+            return Value(aggregate.builtin == .variance ? variance : variance.squareRoot())
         case .countDistinct: return Value(Int64(aggregate.distinct.count))
         default: return Value(aggregate.count)
         }

@@ -80,7 +80,7 @@ extension Workspace {
         case .lessOrEqual: Value(left <= right)
         case .greater: Value(left > right)
         case .greaterOrEqual: Value(left >= right)
-        default: nil
+        default: Self.combineBits(builtin, left, right).map { Value($0) }
         }
     }
 }
@@ -95,7 +95,7 @@ extension Instruction {
     @inline(__always)
     var operation: Builtin {
         // The compiler emits only valid builtins, and `init(rawValue:)` would be a call into another module.
-        unsafe unsafeBitCast(self.opcode == .builtin ? UInt8(truncatingIfNeeded: self.c) : self.extra, to: Builtin.self)
+        unsafe unsafeBitCast(self.opcode == .builtin ? self.c : UInt16(self.extra), to: Builtin.self)
     }
 
     /// Returns the builtin call that the instruction stands for, whose arguments may be in `spare`.

@@ -71,7 +71,7 @@ extension Workspace {
         try self.walk(builtin) { (walk) throws(ValueWalkError) in try map.entryIndex(of: key, walk: &walk) }
     }
 
-    private mutating func memberIndex(of value: Value, in list: Value, _ builtin: Builtin) throws(Code) -> Int? {
+    mutating func memberIndex(of value: Value, in list: Value, _ builtin: Builtin) throws(Code) -> Int? {
         try self.walk(builtin) { (walk) throws(ValueWalkError) in try list.memberIndex(of: value, walk: &walk) }
     }
 

@@ -27,7 +27,7 @@ extension Workspace {
             try self.performSequence(builtin, arguments)
         case .sort, .sortBy, .distinct, .groupBy, .frequencies:
             try self.performOrdering(builtin, arguments)
-        case .sum, .min, .max, .mean, .countDistinct, .quantile, .median:
+        case .sum, .min, .max, .mean, .countDistinct, .quantile, .median, .standardDeviation, .variance:
             try self.performAggregate(builtin, arguments)
         case .parseJSON, .toJSON, .hash:
             try self.performEncoding(builtin, arguments[0])
@@ -35,6 +35,19 @@ extension Workspace {
             try self.performTime(builtin, arguments)
         case .addTime, .truncateTime:
             try self.performCalendar(builtin, arguments)
+        case .logarithm, .decimalLogarithm, .exponential, .sine, .cosine, .tangent, .arcSine, .arcCosine, .arcTangent,
+            .arcTangent2:
+            try self.performMathematics(builtin, arguments)
+        case .bitAnd, .bitOr, .bitXor, .bitNot, .shiftLeft, .shiftRight, .shiftRightUnsigned:
+            try self.performBitwise(builtin, arguments)
+        case .random, .randomInteger: try self.performRandom(builtin, arguments)
+        case .md5, .sha256, .base64Encode, .base64Decode, .urlEncode, .urlDecode:
+            try self.performCoding(builtin, arguments[0])
+        case .parseURL: try self.parseURL(arguments[0])
+        case .padLeft, .padRight: try self.pad(builtin, arguments)
+        case .indexOf, .assocIn, .updateIn, .selectKeys, .partition, .partitionAll, .partitionBy, .maxBy, .minBy,
+            .setUnion, .setIntersection, .setDifference:
+            try self.performCollection(builtin, arguments)
         // Direct calls of `fnil` are compiled to closures, but a function stored by another version of the program can
         // still refer to it.
         case .fnil:

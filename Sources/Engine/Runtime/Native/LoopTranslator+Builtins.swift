@@ -25,6 +25,13 @@ extension LoopTranslator {
             }
             ir.require(arguments, are: .float, else: self.slow)
             self.finish(IRValue(.float, ir("and", first.bits, Int64.max)))
+        case (.bitAnd, 2...): self.combineBits("and", arguments)
+        case (.bitOr, 2...): self.combineBits("or", arguments)
+        case (.bitXor, 2...): self.combineBits("xor", arguments)
+        case (.bitNot, 1): self.combineBits("xor", [first, IRValue(.integer, "-1")])
+        case (.shiftLeft, 2), (.shiftRight, 2), (.shiftRightUnsigned, 2):
+            ir.require(ir("icmp ult", arguments[1].bits, 64), else: self.slow)
+            self.combineBits(builtin == .shiftLeft ? "shl" : builtin == .shiftRight ? "ashr" : "lshr", arguments)
         case (.squareRoot, 1):
             self.finish(ir.value(ofFloat: ir("call double @llvm.sqrt.f64(double \(ir.float(first, else: self.slow)))")))
         case (.equal, 2), (.notEqual, 2), (.less, 2), (.lessOrEqual, 2), (.greater, 2), (.greaterOrEqual, 2):
@@ -55,6 +62,11 @@ extension LoopTranslator {
             self.finish(IRValue(.integer, result))
         }
         self.computeFloat(operation, operands)
+    }
+
+    private func combineBits(_ operation: String, _ operands: [IRValue]) {
+        self.ir.require(operands, are: .integer, else: self.slow)
+        self.finish(IRValue(.integer, operands.dropFirst().reduce(operands[0].bits) { self.ir(operation, $0, $1.bits) }))
     }
 
     private func computeFloat(_ operation: String, _ operands: [IRValue]) {

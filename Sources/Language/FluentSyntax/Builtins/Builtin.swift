@@ -225,6 +225,53 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case addTime
     case truncateTime
     case viewLookup
+    case updateIn
+    case mapIndexed
+    case partitionBy
+    case takeWhile
+    case dropWhile
+    case maxBy
+    case minBy
+    case logarithm
+    case decimalLogarithm
+    case exponential
+    case sine
+    case cosine
+    case tangent
+    case arcSine
+    case arcCosine
+    case arcTangent
+    case arcTangent2
+    case bitAnd
+    case bitOr
+    case bitXor
+    case bitNot
+    case shiftLeft
+    case shiftRight
+    case shiftRightUnsigned
+    case random
+    case randomInteger
+    case indexOf
+    case padLeft
+    case padRight
+    case md5
+    case sha256
+    case base64Encode
+    case base64Decode
+    case urlEncode
+    case urlDecode
+    case parseURL
+    case assocIn
+    case selectKeys
+    case partition
+    case partitionAll
+    case setUnion
+    case setIntersection
+    case setDifference
+    case standardDeviation
+    case variance
+    case incrementJobCounter
+    case jobCounters
 }
 
 extension Builtin {

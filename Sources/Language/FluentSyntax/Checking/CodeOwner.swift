@@ -90,6 +90,14 @@ enum CodeOwner: Hashable {
     /// Whether the code may write to side outputs.
     var mayEmitToSideOutput: Bool { self.mayHaveRecord && self != .valued }
 
+    /// Whether the code may increment the counters of a job.
+    var mayCount: Bool {
+        switch self {
+        case .batchMap, .job, .function, .result: true
+        default: false
+        }
+    }
+
     /// Whether the code may raise alerts.
     var mayAlert: Bool { ![.batchMap, .job, .streamMap, .actorState, .invariant].contains(self) }
 

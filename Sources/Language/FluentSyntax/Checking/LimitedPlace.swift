@@ -11,6 +11,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
     case record
     case side
     case alert
+    case counter
 
     func includes(_ owner: CodeOwner) -> Bool {
         switch self {
@@ -25,6 +26,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .record: owner.mayHaveRecord
         case .side: owner.mayEmitToSideOutput
         case .alert: owner.mayAlert
+        case .counter: owner.mayCount
         }
     }
 
@@ -37,6 +39,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .actor, .actorIdentity: "no-actor"
         case .invariant: "no-invariant"
         case .alert: "no-alerts"
+        case .counter: "no-counters"
         }
     }
 
@@ -51,6 +54,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .actor, .actorIdentity: "in an actor"
         case .invariant: "in an invariant"
         case .alert: "in the reduce function of a window, and in functions that process the records of a key"
+        case .counter: "in the :map and :reduce functions of a define-mapreduce"
         }
     }
 
@@ -66,6 +70,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .actor, .actorIdentity: "uses an actor-only operation"
         case .invariant: "reads the state of actors"
         case .alert: "alerts"
+        case .counter: "increments a counter"
         }
     }
 
@@ -86,6 +91,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .alert:
             "call it in the :reduce function of a define-streaming-job or in a process; elsewhere, use emit "
                 + "instead"
+        case .counter: "call it in :map or :reduce, or in a function that they call; elsewhere, emit the counts"
         }
     }
 }

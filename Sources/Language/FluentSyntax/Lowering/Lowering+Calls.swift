@@ -152,9 +152,9 @@ extension Builtin {
     var calledArgumentCount: Int? {
         switch self {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .clusterOnNodeJoin,
-            .clusterOnNodeLeave:
+            .clusterOnNodeLeave, .partitionBy, .takeWhile, .dropWhile, .maxBy, .minBy:
             1
-        case .reduce, .fold: 2
+        case .reduce, .fold, .mapIndexed: 2
         default: nil
         }
     }

@@ -54,7 +54,7 @@ extension Builtin {
         case .take, .drop, .filter: arguments.last?.asList ?? .unknown
         case .split: .texts
         case .str, .lower, .upper, .trim, .replace, .join, .substring, .format, .toJSON, .formatTime, .name,
-            .unicodeNormalize:
+            .unicodeNormalize, .padLeft, .padRight, .md5, .sha256, .base64Encode, .base64Decode, .urlEncode, .urlDecode:
             .text
         case .add, .subtract, .multiply, .divide, .quotient, .remainder, .modulo, .increment, .decrement, .absolute,
             .floor, .ceiling, .round, .squareRoot, .power, .count, .parseInt, .parseFloat, .sum, .mean, .countDistinct,
@@ -84,7 +84,9 @@ extension Builtin {
     /// Whether the builtin calls its first argument with each element of its second.
     var callsWithElements: Bool {
         switch self {
-        case .map, .filter, .flatMap, .any, .all, .sortBy, .groupBy, .forEachCall: true
+        case .map, .filter, .flatMap, .any, .all, .sortBy, .groupBy, .forEachCall, .partitionBy, .takeWhile, .dropWhile,
+            .maxBy, .minBy:
+            true
         default: false
         }
     }

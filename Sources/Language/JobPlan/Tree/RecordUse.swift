@@ -62,11 +62,13 @@ private struct RecordUseFinder {
         case .get where Self.isRecord(arguments[0], names):
             guard case .constant(let key) = arguments[1].kind else { return }
             if case .integer = key { self.readsElements = true } else { self.readsFields = true }
-        case .getIn, .assoc, .dissoc, .update, .keys, .vals, .merge: self.readsFields = true
+        case .getIn, .assoc, .dissoc, .update, .keys, .vals, .merge, .assocIn, .updateIn, .selectKeys:
+            self.readsFields = true
         case .isList, .isEmpty, .count, .first, .rest, .last, .nth, .take, .drop, .concat, .append, .cons, .conj,
             .reverse, .sort, .sortBy, .distinct, .map, .filter, .reduce, .fold, .flatMap, .groupBy, .zip, .any, .all,
             .forEachCall, .apply, .sum, .min, .max, .mean, .countDistinct, .quantile, .set, .join, .second,
-            .frequencies:
+            .frequencies, .mapIndexed, .partition, .partitionAll, .partitionBy, .takeWhile, .dropWhile, .maxBy, .minBy,
+            .standardDeviation, .variance:
             self.readsElements = true
         default: break
         }

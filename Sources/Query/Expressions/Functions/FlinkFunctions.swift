@@ -1,4 +1,5 @@
 internal import Columns
+internal import Encodings
 
 /// The Flink SQL functions whose PostgreSQL equivalents have different names.
 enum FlinkFunctions {
@@ -130,32 +131,24 @@ enum FlinkFunctions {
     }
 
     private static func urlPart(_ row: Row) -> Bytes? {
-        func split(_ text: Bytes, _ mark: StaticString) -> (before: Bytes, after: Bytes?) {
-            guard let index = text.find(Bytes(mark)) else { return (text, nil) }
-            return (text.prefix(index), text.suffix(from: index + mark.utf8CodeUnitCount))
-        }
-        let (part, (resource, fragment)) = (row.text(1), split(row.text(0), "#"))
-        guard case (let scheme, let rest?) = split(resource, "://") else { return nil }
-        let (location, query) = split(rest, "?")
+        let (text, part): (Bytes, Bytes) = (row.text(0), row.text(1))
+        let buffer = unsafe UnsafeRawBufferPointer(start: text.base, count: text.count)
+        let url = unsafe URLParts(buffer)
+        guard url.scheme != nil else { return nil }
         guard row.count == 2 else {
-            var pairs = part.spells("query") ? query : nil
-            while let (pair, others) = pairs.map({ split($0, "&") }) {
-                if case (let key, let value?) = split(pair, "="), key.equals(row.text(2)) { return value }
-                pairs = others
+            var pairs: Range<Int>? = part.spells("query") ? url.query : nil
+            while let (name, value) = unsafe URLParts.takeParameter(from: &pairs, in: buffer) {
+                if let value, text[name].equals(row.text(2)) { return text[value] }
             }
             return nil
         }
-        let authority = split(location, "/").before
-        let (user, server) = split(authority, "@")
-        if part.spells("host") {
-            let host = server ?? authority
-            return host.find(Bytes("]")).map { host.prefix($0 + 1) } ?? split(host, ":").before
-        }
-        if part.spells("path") { return location.suffix(from: authority.count) }
-        if part.spells("file") { return rest.suffix(from: authority.count) }
-        if part.spells("userinfo") { return server == nil ? nil : user }
-        if part.spells("authority") { return authority }
-        return part.spells("protocol") ? scheme : part.spells("query") ? query : part.spells("ref") ? fragment : nil
+        if part.spells("path") { return text[url.path] }
+        if part.spells("file") { return text[url.path.lowerBound..<(url.query ?? url.path).upperBound] }
+        if part.spells("host") { return url.host.map { text[$0] } }
+        if part.spells("userinfo") { return url.user.map { text[$0] } }
+        if part.spells("authority") { return url.authority.map { text[$0] } }
+        if part.spells("protocol") { return url.scheme.map { text[$0] } }
+        return (part.spells("query") ? url.query : part.spells("ref") ? url.fragment : nil).map { text[$0] }
     }
 
     private static func part(_ row: Row) -> Bytes? {

@@ -1,44 +1,29 @@
-internal import CDigests
 internal import Columns
+internal import Encodings
 
 /// The functions that compute digests and unique identifiers.
 enum IdentifierFunctions {
-    private enum Algorithm: String, CaseIterable {
-        case md5
-        case sha1
-        case sha256
-    }
-
     static let all: [ScalarFunction] =
-        Algorithm.allCases.flatMap { (algorithm: Algorithm) -> [ScalarFunction] in
+        Digest.allCases.flatMap { (algorithm: Digest) -> [ScalarFunction] in
             // As in PostgreSQL, the SHA-256 digest of bytes is binary, and their MD5 digest is text.
             let binaryResult: SQLType = algorithm == .sha256 ? .bytea : .text
             return [Self.digest(algorithm, of: .text, as: .text), Self.digest(algorithm, of: .bytea, as: binaryResult)]
         } + [ScalarFunction("gen_random_uuid", [], .text, [.volatile], .text(Self.uuid))]
 
-    private static func digest(_ algorithm: Algorithm, of input: SQLType, as result: SQLType) -> ScalarFunction {
+    private static func digest(_ algorithm: Digest, of input: SQLType, as result: SQLType) -> ScalarFunction {
         let isHexadecimal = result == .text
         let kernel = Kernel.batch { call in
-            let buffer = Buffer(byteCount: Int(WEIR_DIGEST_BYTES_LIMIT))
+            let buffer = Buffer(byteCount: Digest.bytesLimit)
             return call.run(
                 .text { row, output in
-                    let digest = self.digest(algorithm, of: row.text(0), into: buffer)
+                    let bytes: Bytes = row.text(0)
+                    let digest = buffer.bytes[0..<(unsafe algorithm.write(of: bytes.base, count: bytes.count, to: buffer.base))]
                     if isHexadecimal { output.append(hex: digest) } else { output.append(digest) }
                     return true
                 }
             )
         }
         return ScalarFunction(algorithm.rawValue, [.type(input)], result, [], kernel)
-    }
-
-    private static func digest(_ algorithm: Algorithm, of bytes: Bytes, into buffer: Buffer) -> Bytes {
-        let count: Int =
-            switch algorithm {
-            case .md5: unsafe weir_md5(bytes.base, bytes.count, buffer.base)
-            case .sha1: unsafe weir_sha1(bytes.base, bytes.count, buffer.base)
-            case .sha256: unsafe weir_sha256(bytes.base, bytes.count, buffer.base)
-            }
-        return buffer.bytes[0..<count]
     }
 
     /// Writes a random UUID, which is version 4 in RFC 9562.

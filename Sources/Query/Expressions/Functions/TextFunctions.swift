@@ -1,4 +1,5 @@
 internal import Columns
+internal import Encodings
 
 /// The text and binary string functions.
 ///
@@ -362,8 +363,6 @@ enum TextFunctions {
         return true
     }
 
-    private static let base64: StaticString = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-
     private static func isBase64(_ row: Row) -> Bool? {
         row.text(1).spells("base64")
             ? true : row.text(1).spells("hex") ? false : row.reject("the format must be 'hex' or 'base64'")
@@ -376,35 +375,28 @@ enum TextFunctions {
             output.append(hex: bytes)
             return true
         }
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let count = min(3, bytes.count - start)
-            var group = 0
-            for index in 0..<count { group |= Int(bytes[start + index]) << (16 - 8 * index) }
-            for index in 0..<4 {
-                output.append(byte: index <= count ? Bytes(self.base64)[(group >> (18 - 6 * index)) & 63] : 61)
-            }
-        }
+        unsafe Base64.encode(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count)) { output.append(byte: $0) }
         return true
     }
 
     private static func decode(_ row: Row, _ output: inout TextWriter) -> Bool? {
         guard let isBase64 = self.isBase64(row) else { return nil }
-        let (text, width) = (row.text(0), isBase64 ? 6 : 4)
-        var (bits, count, isPadded) = (0, 0, false)
-        for index in 0..<text.count where !TextCursor.isSpace(text[index]) {
-            guard !isBase64 || text[index] != UInt8(ascii: "=") else {
-                isPadded = true
-                continue
+        let text: Bytes = row.text(0)
+        guard !isBase64 else {
+            let digits = unsafe UnsafeRawBufferPointer(start: text.base, count: text.count)
+            switch unsafe Base64.decode(digits, to: { output.append(byte: $0) }) {
+            case nil: return true
+            case .invalidCharacter: return row.fail("the text contains a character that is not valid in this encoding")
+            case .truncated: return row.fail("the encoded text is truncated, because its last byte is incomplete")
             }
-            let digit = isBase64 ? TextCursor.base64Value(text[index]) : TextCursor.hexValue(text[index])
-            guard let digit, !isPadded else {
+        }
+        var high: UInt8?
+        for index in 0..<text.count where !TextCursor.isSpace(text[index]) {
+            guard let digit = TextCursor.hexValue(text[index]) else {
                 return row.fail("the text contains a character that is not valid in this encoding")
             }
-            (bits, count) = ((bits << width | Int(digit)) & 0xFFFF, count + width)
-            guard count >= 8 else { continue }
-            count -= 8
-            output.append(byte: UInt8(truncatingIfNeeded: bits >> count))
+            if let first = high.take() { output.append(byte: first << 4 | digit) } else { high = digit }
         }
-        return count < width ? true : row.fail("the encoded text is truncated, because its last byte is incomplete")
+        return high == nil ? true : row.fail("the encoded text is truncated, because its last byte is incomplete")
     }
 }

@@ -1,3 +1,5 @@
+internal import Encodings
+
 /// An absolute `http` or `https` URL (RFC 3986).
 package struct OutboundURL: Hashable, Sendable {
     package let origin: Origin
@@ -8,7 +10,7 @@ package struct OutboundURL: Hashable, Sendable {
     /// The decoded `user:password` of the URL, which is sent as basic authentication.
     package let credentials: [UInt8]?
 
-    package var basicAuthorization: String? { self.credentials.map { "Basic " + URLEncoding.base64($0) } }
+    package var basicAuthorization: String? { self.credentials.map { "Basic " + Base64.text(of: $0) } }
 
     package static let bytesLimit = 16 << 10
 
@@ -140,18 +142,5 @@ package enum URLEncoding {
             }
         }
         return bytes
-    }
-
-    package static func base64(_ bytes: [UInt8]) -> String {
-        let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start...].prefix(3)
-            let bits = group.reduce(0) { $0 << 8 | Int($1) } << (8 * (3 - group.count))
-            for index in 0..<4 {
-                text.append(index <= group.count ? digits[bits >> (18 - 6 * index) & 63] : UInt8(ascii: "="))
-            }
-        }
-        return String(decoding: text, as: UTF8.self)
     }
 }

@@ -1,3 +1,4 @@
+internal import Encodings
 package import Engine
 internal import FluentSyntax
 
@@ -16,7 +17,7 @@ package enum NormalPath {
         if !normal.withUTF8({ unsafe $0.allSatisfy { $0 == self.slash || self.isPlain($0) } }) {
             // A wildcard receives `%2F` as an ordinary slash, whereas a parameter keeps it inside its segment.
             let parts = path.utf8.split(separator: self.slash, omittingEmptySubsequences: false).enumerated().map {
-                let bytes = PercentDecoding.decode($1, plusIsSpace: false) ?? Array($1)
+                let bytes = PercentEncoding.decoded($1, plusIsSpace: false) ?? Array($1)
                 return self.encode(bytes, keepsSlashes: $0 >= wildcard ?? .max)
             }
             normal = parts.joined(separator: "/")[...]

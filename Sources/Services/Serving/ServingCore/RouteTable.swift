@@ -1,3 +1,4 @@
+internal import Encodings
 package import Engine
 internal import FluentSyntax
 
@@ -35,7 +36,7 @@ package struct RouteTable: Sendable {
     }
 
     private func match(_ method: String, _ path: UnsafeBufferPointer<UInt8>) -> Match {
-        guard unsafe !path.contains(UInt8(ascii: "%")) || PercentDecoding.decode(path, plusIsSpace: false) != nil else {
+        guard unsafe !path.contains(UInt8(ascii: "%")) || PercentEncoding.decoded(path, plusIsSpace: false) != nil else {
             return .malformed
         }
         var allowed: [String] = []
@@ -80,7 +81,7 @@ package struct RouteTable: Sendable {
     }
 
     private static func decode(_ text: UnsafeBufferPointer<UInt8>) -> [UInt8] {
-        unsafe PercentDecoding.decode(text, plusIsSpace: false) ?? Array(text)
+        unsafe PercentEncoding.decoded(text, plusIsSpace: false) ?? Array(text)
     }
 }
 

@@ -68,8 +68,18 @@ static inline uint64_t weir_length_mask_high(size_t count) {
     return mask;
 }
 
-/* Wraps pow(), which Swift does not provide without a platform module. */
+/* Wraps the functions of libm, which Swift does not provide without a platform module. */
 static inline double weir_pow(double number, double exponent) { return pow(number, exponent); }
+static inline double weir_atan2(double y, double x) { return atan2(y, x); }
+static inline double weir_log(double number) { return log(number); }
+static inline double weir_log10(double number) { return log10(number); }
+static inline double weir_exp(double number) { return exp(number); }
+static inline double weir_sin(double number) { return sin(number); }
+static inline double weir_cos(double number) { return cos(number); }
+static inline double weir_tan(double number) { return tan(number); }
+static inline double weir_asin(double number) { return asin(number); }
+static inline double weir_acos(double number) { return acos(number); }
+static inline double weir_atan(double number) { return atan(number); }
 
 /* Scanners for decoders. Each returns a mask in which bit i describes byte i. They are inlined into the calling loops,
    so they use only the baseline instruction set of the architecture, without run-time feature detection. */

@@ -1,3 +1,4 @@
+internal import Encodings
 internal import ConnectorKit
 internal import Environment
 internal import HTTPCore
@@ -117,7 +118,7 @@ final class S3Store: Sendable {
             headers["range"] = receiver.header
             if !receiver.object.tag.isEmpty { headers["if-match"] = "\"\(receiver.object.tag)\"" }
         }
-        if state.needsMD5, let body = request.body { headers["content-md5"] = URLEncoding.base64(body.md5) }
+        if state.needsMD5, let body = request.body { headers["content-md5"] = Base64.text(of: body.md5) }
         var result = try OutboundRequest(request.method, url, headers: headers, body: request.body)
         (result.redirectLimit, result.responseBytesLimit) = (0, request.responseBytesLimit)
         return result

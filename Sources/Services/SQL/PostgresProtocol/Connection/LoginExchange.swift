@@ -1,3 +1,4 @@
+internal import Encodings
 package import Columns
 
 /// The state of a connection from its first byte until its user is authenticated.
@@ -82,7 +83,7 @@ package struct LoginExchange {
                         help: help
                     )
                 }
-                output.authentication(12, "v=" + Self.base64(signature))
+                output.authentication(12, "v=" + Base64.text(of: signature))
                 return .accept
             }
         }
@@ -185,35 +186,16 @@ package struct LoginExchange {
             parts[1].isEmpty, parts[2].hasPrefix("n="), parts[3].hasPrefix("r=")
         else { throw .malformed("it does not start an offered SCRAM mechanism") }
         let nonce = parts[3] + passwords.nonce
-        let challenge = "\(nonce),s=\(Self.base64(passwords.salt(self.user))),i=\(passwords.iterations)"
-        let header = Self.base64(Array("\(parts[0]),,".utf8) + (binding ?? []))
+        let challenge = "\(nonce),s=\(Base64.text(of: passwords.salt(self.user))),i=\(passwords.iterations)"
+        let header = Base64.text(of: Array("\(parts[0]),,".utf8) + (binding ?? []))
         let messages = parts[2...].joined(separator: ",") + "," + challenge
         self.phase = .proof(passwords, prefix: "c=\(header),\(nonce)", messages: messages)
         output.authentication(11, challenge)
     }
 
-    private static func base64(_ bytes: [UInt8]) -> String {
-        let alphabet = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
-        let digits = self.regroup(bytes + [0], from: 8, to: 6).prefix((bytes.count * 4 + 2) / 3)
-        let padding = String(repeating: "=", count: -digits.count & 3)
-        return String(decoding: digits.map { alphabet[Int($0)] }, as: UTF8.self) + padding
-    }
-
     private static func decode(base64 text: Substring) -> [UInt8]? {
-        let bytes = self.regroup(text.utf8.compactMap(TextCursor.base64Value), from: 6, to: 8)
-        return self.base64(bytes) == text ? bytes : nil
-    }
-
-    private static func regroup(_ digits: [UInt8], from: Int, to: Int) -> [UInt8] {
-        var (result, bits, count) = ([UInt8](), 0, 0)
-        for digit in digits {
-            (bits, count) = (bits << from | Int(digit), count + from)
-            while count >= to {
-                count -= to
-                result.append(UInt8((bits >> count) & ((1 << to) - 1)))
-            }
-        }
-        return result
+        var bytes: [UInt8] = []
+        return Base64.decode(text.utf8) { bytes.append($0) } == nil && Base64.text(of: bytes) == text ? bytes : nil
     }
 }
 
