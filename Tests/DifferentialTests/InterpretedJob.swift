@@ -35,13 +35,18 @@ struct InterpretedJob {
             pairs += (try? self.call(map, takesKey ? [.integer(line.offset), record] : [record]).dropFirst()) ?? []
         }
         if let reduce = try? Self.option("reduce", of: options) {
-            pairs = try self.reduced(pairs, with: try self.interpreter.run([reduce]))
+            let sortsValues: Bool = (try? Self.option("sort-values", of: options)) != nil
+            pairs = try self.reduced(pairs, with: try self.interpreter.run([reduce]), sortsValues: sortsValues)
         }
         let path = try self.strings(try Self.option("output", of: options))[0].string
         self.outputs[path] = pairs.map { Self.written($0) }
     }
 
-    private func reduced(_ pairs: [ReferenceEntry], with reduce: ReferenceValue) throws -> [ReferenceEntry] {
+    private func reduced(
+        _ pairs: [ReferenceEntry],
+        with reduce: ReferenceValue,
+        sortsValues: Bool
+    ) throws -> [ReferenceEntry] {
         var indexes: [Text: Int] = [:]
         var groups: [(key: ReferenceValue, values: [ReferenceValue])] = []
         for pair in pairs {
@@ -51,6 +56,10 @@ struct InterpretedJob {
                 indexes[pair.key.written] = groups.count
                 groups.append((pair.key, [pair.value]))
             }
+        }
+        for index in groups.indices where sortsValues {
+            let sorted: ReferenceValue = try self.call(.builtin(.sort), [.list(groups[index].values)])[0].value
+            if case .list(let values) = sorted { groups[index].values = values }
         }
         return try groups.flatMap { try self.call(reduce, [$0.key, .list($0.values)]).dropFirst() }
     }

@@ -55,8 +55,8 @@ import Testing
         let help = Self.check(":partitons 3").first?.help
 
         #expect(
-            help == "did you mean :partitions? its options are :input :output :map :combiner :reduce :partitions "
-                + ":format :on-error :memory"
+            help == "did you mean :partitions? its options are :input :output :map :combiner :reduce :sort-values "
+                + ":partitions :format :on-error :memory"
         )
     }
 

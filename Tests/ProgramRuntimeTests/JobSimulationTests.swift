@@ -48,7 +48,7 @@ import Testing
     private static func run(_ simulation: JobSimulation, seed: UInt64) throws -> JobSimulation.Trial {
         var settings = SimulatedJob.Settings()
         settings.seed = seed
-        return try simulation.run(settings, expecting: try simulation.undisturbedLines())
+        return try simulation.run(settings, expecting: try simulation.undisturbedResult())
     }
 
     @Test(arguments: Seeds.first(14))

@@ -18,6 +18,7 @@ package final class CompiledJob: Sendable {
     package let decode: DecodeStep
     private let output: RecordFormat
     private let isSorted: Bool
+    private let valueOrder: ValueOrder?
     private let limits: MachineLimits
     private let columns: [IntegerColumn]?
     private let kernel: KernelPlan?
@@ -60,6 +61,7 @@ package final class CompiledJob: Sendable {
         self.decode = parts.projects ? parts.decode : DecodeStep(format: parts.decode.format, lines: parts.decode.lines)
         self.output = parts.output
         self.isSorted = parts.isSorted
+        self.valueOrder = parts.exchange?.valueOrder
         let whole = try compiler.add(parts.map.whole.closure.discardingResult)
         if parts.projects {
             let projected = try compiler.add(parts.map.closure.discardingResult)
@@ -262,6 +264,20 @@ package final class CompiledJob: Sendable {
         return GroupCombiner(step)
     }
 
+    /// The part of a reduce table's memory that is reserved for sorting the values of a key.
+    private var sortBytes: Int { self.valueOrder == nil ? 0 : Int(self.graph.memory.reduceTableBytes) / 4 }
+
+    private func sorter(store: any SpillStore) -> ValueSorter? {
+        guard let order = self.valueOrder else { return nil }
+        // A buffer that grows or is being sorted needs up to twice its size.
+        return ValueSorter(
+            order: order,
+            bytesLimit: self.sortBytes / 2,
+            valueBytesLimit: self.limits.memoryBytes,
+            store: store
+        )
+    }
+
     /// Creates the reduce stage, which follows the shuffle.
     ///
     /// It writes to `deadLetters` if the error policy requires it.
@@ -280,7 +296,7 @@ package final class CompiledJob: Sendable {
             kind: self.columns.map { .aggregates($0) } ?? .groups,
             combiner: self.groupCombiner(),
             routing: routing,
-            bytesLimit: Int(self.graph.memory.reduceTableBytes),
+            bytesLimit: Int(self.graph.memory.reduceTableBytes) - self.sortBytes,
             store: store
         )
         let writer = PartitionWriter(
@@ -298,6 +314,7 @@ package final class CompiledJob: Sendable {
                 MemoryShare.scaled(Int(self.graph.memory.reduceTableBytes)) / 4,
                 Self.distinctBytesMinimum
             ),
+            sorter: self.sorter(store: store),
             context: RecordContext(tables: known)
         )
         let emitter = ReduceEmitter(

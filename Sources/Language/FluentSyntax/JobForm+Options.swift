@@ -3,7 +3,10 @@ extension JobForm.Kind {
     package var optionNames: [String] {
         switch self {
         case .mapReduce:
-            ["input", "output", "map", "combiner", "reduce", "partitions", "format", "on-error", "memory"]
+            [
+                "input", "output", "map", "combiner", "reduce", "sort-values", "partitions", "format", "on-error",
+                "memory",
+            ]
         case .streamingJob:
             ["input", "output", "window"] + Self.streamOptionNames + ["sides", "map", "combiner", "reduce"]
         case .streamProcessor: ["source", "sink"] + Self.streamOptionNames

@@ -43,6 +43,7 @@ package struct MapOutput: ~Copyable {
     package let context: RecordContext
     private let policy: RecordPolicy
     var pairs = PairBuffer(directLimit: Self.drainCount - 1)
+    var counters: CounterTable = CounterTable()
     private var aggregation: Aggregation
     private(set) var misfits: MisfitValues
     private var tableBytesLimit: Int { MemoryShare.scaled(self.plannedTableBytes) }
@@ -376,6 +377,19 @@ extension MapOutput: RecordHost {
             throw EvaluationError(error, at: SourceRange(start: 0, end: 0))
         }
         if self.pairs.count >= Self.drainCount || self.pairs.isHeavy { try self.relieve() }
+    }
+
+    package mutating func perform(
+        _ builtin: Builtin,
+        _ arguments: UnsafeBufferPointer<Value>,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        guard builtin == .incrementJobCounter else {
+            return try unsafe self.context.perform(builtin, arguments, at: range, in: &arena)
+        }
+        try unsafe self.counters.increment(arguments, at: range)
+        return .nil
     }
 
     /// Formats a pair that contains a long string directly, without copying it into the buffer.

@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import CKernels
 internal import FluentSyntax
-internal import JobPlan
+package import JobPlan
 
 /// A subtask that decodes blocks and runs the map over their records, either before a shuffle or in a job without one.
 ///
@@ -68,6 +68,9 @@ package struct MapStage: ~Copyable {
 
     /// The dead-letter output parts that this subtask wrote.
     package var deadLetterPartsWritten: [SinkPart] { self.deadLetterParts }
+
+    /// Returns the counters of the records that were processed since the previous call.
+    package mutating func takeCounters() -> JobCounters { self.machine.host.counters.take() }
 
     /// Starts a new split.
     package mutating func beginSplit(at place: SplitPlace?) {
@@ -195,6 +198,9 @@ package struct MapStage: ~Copyable {
             }
             return true
         }
+        if self.machine.host.counters.hasPending {
+            do { try self.machine.host.counters.commit() } catch { throw .evaluation(error, self.decoder.place) }
+        }
         try self.machine.host.commitPairs()
         return true
     }
@@ -239,7 +245,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Retracts the pairs that the record emitted, and then fails or continues according to the error policy.
+    /// Retracts the pairs and increments of the record, and then fails or continues according to the error policy.
     private mutating func reject(
         _ mark: PairBuffer.Mark,
         reason: String,
@@ -250,6 +256,7 @@ package struct MapStage: ~Copyable {
         let place = self.decoder.place
         guard self.policy.passes(over: error(place)) else { throw error(place) }
         self.machine.host.pairs.truncate(to: mark)
+        self.machine.host.counters.rollBack()
         self.rejectedCount += 1
         let record = RejectedRecord(place: place, bytes: self.decoder.rawBytes.array, reason: reason, range: range)
         self.examples.add(record)

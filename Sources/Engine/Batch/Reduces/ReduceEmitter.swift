@@ -42,6 +42,8 @@ struct ReduceEmitter: ~Copyable {
         self.policy = policy
         self.deadLetters = deadLetters
         self.knowsValueCounts = knowsValueCounts
+        let credit: StepCredit = self.machine.host.stepCredit
+        self.machine.workspace.stepCredit = credit
     }
 
     mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) { self.machine.stop(when: isCancelled) }
@@ -52,6 +54,10 @@ struct ReduceEmitter: ~Copyable {
     var deadLetterParts: [SinkPart] { self.deadLetters?.parts ?? [] }
 
     var pairCount: Int { self.machine.host.output.pairCount }
+
+    var spilled: (bytes: Int64, runCount: Int) { self.machine.host.spilled }
+
+    mutating func takeCounters() -> JobCounters { self.machine.host.counters.take() }
 
     mutating func move(to partition: Int) throws(EngineError) {
         try self.machine.host.output.move(to: partition)
@@ -174,7 +180,7 @@ struct ReduceEmitter: ~Copyable {
         } catch {
             throw .corrupt("\(error)")
         }
-        try self.endGroup(isKept: true)
+        try self.accept(key)
     }
 
     private mutating func applyGeneral(to key: Value) throws(EngineError) {
@@ -182,7 +188,13 @@ struct ReduceEmitter: ~Copyable {
         guard case .general(let function) = self.call else {
             preconditionFailure("only a general reduce function takes individual values")
         }
-        do {
+        do throws(EvaluationError) {
+            if self.machine.host.sortsValues {
+                let (limitBytes, isCancelled) = (
+                    self.machine.workspace.limits.memoryBytes, self.machine.workspace.isCancelled
+                )
+                try self.machine.host.sortValues(limitBytes: limitBytes, isCancelled: isCancelled)
+            }
             _ = try self.machine.call(function, key, Value(.stream, bits: 0))
         } catch {
             if let failure = self.machine.host.failure { throw failure }
@@ -191,6 +203,14 @@ struct ReduceEmitter: ~Copyable {
             // values.
             let count = self.deadLetters == nil ? 0 : try self.machine.host.countValues()
             return try self.reject(key, error, valueCount: count)
+        }
+        try self.accept(key)
+    }
+
+    /// Applies the increments and writes the pairs of a key that has succeeded.
+    private mutating func accept(_ key: Value) throws(EngineError) {
+        if self.machine.host.counters.hasPending {
+            do { try self.machine.host.counters.commit() } catch { throw .evaluation(error, Self.place(key)) }
         }
         try self.endGroup(isKept: true)
     }
@@ -208,6 +228,7 @@ struct ReduceEmitter: ~Copyable {
         if error.code == .cancelled { throw .cancelled }
         let place = Self.place(key)
         guard self.policy.passes(over: error) else { throw .evaluation(error, place) }
+        self.machine.host.counters.rollBack()
         self.rejectedCount += 1
         let reason = error.code.message(evaluating: "one key")
         self.examples.add(RejectedRecord(place: place, bytes: [], reason: reason, range: error.range))

@@ -11,10 +11,27 @@ struct ReduceHost: ~Copyable, RecordHost {
     private(set) var merger = RunMerger()
     private var spool: GroupSpool?
 
-    /// The number of the current key's values that have been consumed from the merge.
+    /// The number of the current key's values that have been consumed from the merge or sorted.
     private var passedCount: Int64 = 0
     private let store: any SpillStore
     var sequences: KeptSequences
+    var counters: CounterTable = CounterTable()
+
+    /// The sorter of each key's values, or nil if they are passed in the order of their arrival.
+    private var sorter: ValueSorter?
+    let sortsValues: Bool
+
+    /// The size and the number of the runs that were written to sort values.
+    private(set) var spilled: (bytes: Int64, runCount: Int) = (0, 0)
+
+    let stepCredit: StepCredit = StepCredit()
+
+    /// The position of the reduce function in the current key's values, and the position that earns the next grant.
+    private var readCount: Int = 0
+    private var nextGrant: Int = StepCredit.valuesPerGrant
+
+    /// The number of values that are sorted between two checks for cancellation.
+    private static let valuesPerCheck: Int64 = 4_096
 
     /// The distinct keys of a `count-distinct` that is in progress.
     private var distinct: DistinctKeys?
@@ -38,8 +55,11 @@ struct ReduceHost: ~Copyable, RecordHost {
         store: any SpillStore,
         isStaging: Bool,
         distinctBytesLimit: Int,
+        sorter: consuming ValueSorter?,
         context: RecordContext
     ) {
+        self.sortsValues = sorter != nil
+        self.sorter = sorter
         self.context = context
         self.distinctBytesLimit = distinctBytesLimit
         self.output = output
@@ -77,6 +97,19 @@ struct ReduceHost: ~Copyable, RecordHost {
         }
     }
 
+    mutating func perform(
+        _ builtin: Builtin,
+        _ arguments: UnsafeBufferPointer<Value>,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        guard builtin == .incrementJobCounter else {
+            return try unsafe self.context.perform(builtin, arguments, at: range, in: &arena)
+        }
+        try unsafe self.counters.increment(arguments, at: range)
+        return .nil
+    }
+
     /// Writes the staged pairs if the group succeeded, and discards them if it failed.
     mutating func endGroup(isKept: Bool, in arena: inout Arena) throws(EngineError) {
         guard self.isStaging else { return }
@@ -109,8 +142,14 @@ struct ReduceHost: ~Copyable, RecordHost {
     }
 
     private mutating func nextValue(in arena: inout Arena) throws -> Value? {
+        self.readCount &+= 1
+        if self.readCount == self.nextGrant {
+            self.nextGrant &+= StepCredit.valuesPerGrant
+            self.stepCredit.grantCount += 1
+        }
         switch self.values {
         case .none: return nil
+        case .sorted: return try self.sorter?.next(in: &arena)
         case .chain(let first, var next):
             guard let bytes = next.next() else { return nil }
             self.values = .chain(first: first, next: next)
@@ -131,8 +170,10 @@ struct ReduceHost: ~Copyable, RecordHost {
     mutating func rewind(_ stream: Int) throws(EvaluationError) {
         do {
             if stream > 0 { return try self.sequences.rewind(stream) }
+            self.readCount = 0
             switch self.values {
             case .none: return
+            case .sorted: try self.sorter?.rewind()
             case .chain(let first, _): self.values = .chain(first: first, next: first)
             case .merged:
                 try self.skipMerged()
@@ -176,17 +217,64 @@ struct ReduceHost: ~Copyable, RecordHost {
     }
 
     /// Starts reducing a group whose values are in memory.
-    mutating func begin(_ values: ValueChain) {
-        self.values = .chain(first: values, next: values)
+    mutating func begin(_ values: ValueChain) { self.beginGroup(.chain(first: values, next: values)) }
+
+    private mutating func beginGroup(_ values: GroupValues) {
+        self.values = values
         self.sequences.removeAll()
+        self.readCount = 0
+        guard self.nextGrant != StepCredit.valuesPerGrant else { return }
+        self.nextGrant = StepCredit.valuesPerGrant
+        self.stepCredit.grantCount = 0
+    }
+
+    /// Moves the values of the group that has just been started into the sorter, which then supplies them.
+    mutating func sortValues(limitBytes: Int, isCancelled: (@Sendable () -> Bool)?) throws(EvaluationError) {
+        var code: EvaluationError.Code = .host(message: "the values cannot be sorted")
+        do {
+            return try self.fillSorter(isCancelled: isCancelled)
+        } catch EngineError.cancelled {
+            code = .cancelled
+        } catch let error as EngineError {
+            self.failure = error
+        } catch let error as SpillError {
+            self.failure = .spill(error)
+        } catch let error as ValueWalkError {
+            code = error.code(operation: ":sort-values", expected: "a value that can be stored")
+        } catch ValueDecodingError.outOfMemory {
+            code = .memoryLimit(bytes: Int64(limitBytes))
+        } catch {
+            self.failure = .corrupt("cannot decode a value: \(error)")
+        }
+        throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
+    }
+
+    private mutating func fillSorter(isCancelled: (@Sendable () -> Bool)?) throws {
+        self.sorter?.removeAll()
+        if case .chain(var next, _) = self.values {
+            self.passedCount = 0
+            while let bytes = next.next() {
+                try self.sorter?.append(bytes)
+                self.passedCount &+= 1
+                if self.passedCount % Self.valuesPerCheck == 0, isCancelled?() == true { throw EngineError.cancelled }
+            }
+        } else if case .merged(let key) = self.values {
+            while let cursor = self.merger.current, key.isEqual(to: cursor.keyed) {
+                try self.sorter?.append(cursor.valueBytes)
+                try self.passMerged()
+                if self.passedCount % Self.valuesPerCheck == 0, isCancelled?() == true { throw EngineError.cancelled }
+            }
+        }
+        try self.sorter?.finish()
+        if let written = self.sorter?.written { self.spilled = written }
+        self.values = .sorted
     }
 
     /// Starts reducing the group at the merger's current position.
     mutating func beginMerged(_ key: OwnedKey) {
-        self.values = .merged(key)
-        self.sequences.removeAll()
+        self.beginGroup(.merged(key))
         self.passedCount = 0
-        self.spool = GroupSpool(store: self.store)
+        self.spool = self.sortsValues ? nil : GroupSpool(store: self.store)
     }
 
     /// Advances past the group, whether or not all its values were read.
@@ -228,7 +316,7 @@ struct ReduceHost: ~Copyable, RecordHost {
                 throw .spill(error)
             }
             return self.passedCount
-        case .replayed: return self.passedCount
+        case .replayed, .sorted: return self.passedCount
         }
     }
 }
@@ -241,6 +329,8 @@ enum GroupValues {
     case merged(OwnedKey)
     /// Rows that were already merged and are being replayed from the spool.
     case replayed
+    /// The values in the sorter.
+    case sorted
 }
 
 extension RunCursor {

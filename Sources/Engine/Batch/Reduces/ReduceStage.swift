@@ -1,5 +1,6 @@
 package import ConnectorKit
 internal import FluentSyntax
+package import JobPlan
 package import WireFormat
 
 /// A reduce subtask, which runs after the shuffle.
@@ -34,12 +35,15 @@ package struct ReduceStage: ~Copyable {
         self.emitter.stop(when: isCancelled)
     }
 
-    package var spilledBytes: Int64 { self.tables.spilledBytes }
-    package var spilledRunCount: Int { self.tables.spilledRunCount }
+    package var spilledBytes: Int64 { self.tables.spilledBytes + self.emitter.spilled.bytes }
+    package var spilledRunCount: Int { self.tables.spilledRunCount + self.emitter.spilled.runCount }
     package var keyCount: Int { self.emitter.keyCount }
     package var pairCount: Int { self.emitter.pairCount }
     package var rejectedCount: Int { self.emitter.rejectedCount }
     package var rejectedExamples: [RejectedRecord] { self.emitter.rejectedExamples }
+
+    /// Returns the counters of the keys that were reduced since the previous call.
+    package mutating func takeCounters() -> JobCounters { self.emitter.takeCounters() }
 
     package mutating func receive(_ batch: RecordBatch) throws(EngineError) {
         try self.tables.receive(batch)

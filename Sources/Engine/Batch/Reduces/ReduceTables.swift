@@ -142,7 +142,9 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    private mutating func keep(_ run: SortedRun) throws(SpillError) {
+    mutating func removeRuns() { self.runs = [] }
+
+    mutating func keep(_ run: SortedRun) throws(SpillError) {
         self.note(run)
         self.runs.append(run)
         try self.mergeLevels()

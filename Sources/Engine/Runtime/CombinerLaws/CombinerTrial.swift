@@ -82,6 +82,19 @@ private struct TrialHost: MachineHost {
         self.emitted.append(.list([key, value]))
     }
 
+    /// Ignores counters, which are not part of the output that a trial compares.
+    mutating func perform(
+        _ builtin: Builtin,
+        _ arguments: UnsafeBufferPointer<Value>,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        guard builtin == .incrementJobCounter else {
+            throw unsafe EvaluationError.refusing(builtin, arguments, at: range)
+        }
+        return .nil
+    }
+
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? {
         guard self.position < self.values.count else { return nil }
         guard let value = arena.makeValue(self.values[self.position]) else {

@@ -22,6 +22,8 @@ package struct Workspace: ~Copyable {
     ///
     /// It is called once per slice of steps, so that a long-running lambda can be interrupted.
     var isCancelled: (@Sendable () -> Bool)?
+    /// The steps that the host has granted in addition to the limit, or nil if it grants none.
+    var stepCredit: StepCredit?
     var scratch = ByteBuffer()
     var matcher = RegularExpressionMatcher()
     var times = TimeCache()
@@ -76,7 +78,7 @@ package struct Workspace: ~Copyable {
     mutating func refill() throws(Code) {
         // A preemptible function returns to its scheduler soon anyway, so it needs no cancellation check.
         if self.preemptionMark == 0, let isCancelled = self.isCancelled, isCancelled() { throw .cancelled }
-        let left = self.allStepsLeft
+        let left: Int = self.stepCredit?.adding(to: self.allStepsLeft, limit: self.limits.steps) ?? self.allStepsLeft
         guard left >= 0 else { throw self.stepLimit }
         self.allStepsLeft = left
     }

@@ -45,6 +45,7 @@ extension Lowering {
         case "drift-limit": self.checkSpan(label, value, atLeast: 1)
         case "future-limit": self.checkSpan(label, value, atLeast: 0)
         case "allowed-lateness": self.checkSpan(label, value, atLeast: 0)
+        case "sort-values": self.checkValueOrder(value)
         case "partitions": self.checkPartitions(value)
         case "memory": self.checkMemory(value)
         default: break
@@ -142,6 +143,14 @@ extension Lowering {
             help: "\(reason); the planner applies partial aggregation automatically",
             at: value.range
         )
+    }
+
+    private mutating func checkValueOrder(_ value: Expression) {
+        switch value.constant {
+        case .none, .some(.nil), .some(.boolean), .some(.builtin(.less)), .some(.builtin(.greater)): break
+        case .some(let other):
+            self.reportType(":sort-values", needs: "true, false, < or >", found: other, at: value.range)
+        }
     }
 
     // MARK: Sizes

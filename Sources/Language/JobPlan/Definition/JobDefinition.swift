@@ -18,6 +18,9 @@ package struct JobDefinition: Sendable {
     /// If nil, the output of the map function is the result.
     package let reduce: Closure?
 
+    /// The order in which the reduce function receives the values of a key, or nil if it is unspecified.
+    package let valueOrder: ValueOrder?
+
     /// The number of partitions, from 1 to ``partitionLimit``.
     ///
     /// If nil, the planner chooses it.
@@ -71,6 +74,7 @@ package struct JobDefinition: Sendable {
         self.map = functions.map
         self.combiner = functions.combiner
         self.reduce = functions.reduce
+        self.valueOrder = settings.valueOrder
         self.partitions = settings.partitions
         self.format = settings.format
         self.sinkFormat = settings.sinkFormat
@@ -82,6 +86,7 @@ package struct JobDefinition: Sendable {
 
     /// The options that have defaults.
     package struct Settings: Sendable {
+        package var valueOrder: ValueOrder?
         package var partitions: Int?
         package var format = RecordFormat.text
         package var sinkFormat = RecordFormat.text

@@ -28,6 +28,7 @@ struct JobOptionReader {
         let reduce = self.closure("reduce", parameterCounts: 2...2, isRequired: false)
         let combiner = self.combiner()
         var settings = JobDefinition.Settings()
+        settings.valueOrder = self.valueOrder()
         settings.partitions = self.partitions()
         settings.onError = self.errorPolicy()
         settings.memoryBytes = self.memory()
@@ -60,6 +61,30 @@ struct JobOptionReader {
             settings: settings,
             range: self.range
         )
+    }
+
+    private mutating func valueOrder() -> ValueOrder? {
+        let (name, value): (String, Constant) = ("sort-values", self.values["sort-values"] ?? .nil)
+        switch value {
+        case .nil, .boolean(false): return nil
+        case .boolean(true), .builtin(.less), .builtin(.greater): break
+        default:
+            self.report(
+                "option-type",
+                ":\(name) needs true, false, < or >, got \(value.typeName)",
+                help: "to sort by a field, write :\(name) true and emit lists that start with that field",
+                option: name
+            )
+            return nil
+        }
+        if self.values["reduce"] ?? .nil == .nil {
+            let help: String = "remove it, or add :reduce (lambda (key values) …)"
+            self.report("option-value", ":\(name) has no effect without :reduce", help: help, option: name)
+        } else if self.values["combiner"] ?? .nil != .nil {
+            let message: String = ":\(name) cannot be used with :combiner, which combines values before they are sorted"
+            self.report("option-value", message, help: "remove one of them", option: name)
+        }
+        return value == .builtin(.greater) ? .descending : .ascending
     }
 
     mutating func report(_ code: String, _ message: String, help: String = "", option: String) {

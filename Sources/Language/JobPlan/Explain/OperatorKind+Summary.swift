@@ -12,6 +12,7 @@ extension OperatorKind {
         case .shuffle(let exchange):
             return "by key into \(exchange.partitionCount) partition\(exchange.partitionCount == 1 ? "" : "s"), "
                 + "\(exchange.keyGroupCount) key groups, ships \(exchange.payload.summary)"
+                + (exchange.valueOrder.map { ", sorts each key's values in \($0.rawValue) order" } ?? "")
         case .merge(let payload): return payload.summary
         case .reduce(.general(let closure)): return "\(printer.text(closure.lambda)) over its values"
         case .reduce(.aggregates(let reduce)):

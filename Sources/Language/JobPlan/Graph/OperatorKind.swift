@@ -47,6 +47,12 @@ package struct DecodeStep: Sendable {
     }
 }
 
+/// The direction in which the values of a key are sorted, in the order of `sort`.
+package enum ValueOrder: String, Sendable {
+    case ascending
+    case descending
+}
+
 /// A hash shuffle between two stages.
 package struct Exchange: Sendable {
     package let partitionCount: Int
@@ -55,7 +61,10 @@ package struct Exchange: Sendable {
     package let keyGroupCount: Int
     package let payload: ShufflePayload
 
-    package init(partitionCount: Int, keyGroupCount: Int, payload: ShufflePayload) {
+    /// The order in which the receiver sorts the values of each key, or nil if it does not sort them.
+    package let valueOrder: ValueOrder?
+
+    package init(partitionCount: Int, keyGroupCount: Int, payload: ShufflePayload, valueOrder: ValueOrder? = nil) {
         precondition(
             partitionCount >= 1 && keyGroupCount >= partitionCount,
             "every partition must own at least one key group"
@@ -63,5 +72,6 @@ package struct Exchange: Sendable {
         self.partitionCount = partitionCount
         self.keyGroupCount = keyGroupCount
         self.payload = payload
+        self.valueOrder = valueOrder
     }
 }

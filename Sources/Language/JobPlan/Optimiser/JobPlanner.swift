@@ -61,12 +61,17 @@ struct Optimiser {
         ]
         var rewrites = inlining.rewrites + mapPlan.rewrites
         if let reduce = inlining.reduce {
-            let reducePlan = ReducePlan(reduce, combiner: CombineFunction(inlining.combiner))
+            let reducePlan = ReducePlan(
+                reduce,
+                combiner: CombineFunction(inlining.combiner),
+                order: self.definition.valueOrder
+            )
             if let combine = reducePlan.combine { operators.append(.combine(combine)) }
             let exchange = Exchange(
                 partitionCount: self.partitionCount,
                 keyGroupCount: KeyGroupCount.forPartitions(self.partitionCount),
-                payload: reducePlan.payload
+                payload: reducePlan.payload,
+                valueOrder: reducePlan.valueOrder
             )
             operators += [.shuffle(exchange), .reduce(reducePlan.function)]
             rewrites += reducePlan.rewrites

@@ -18,7 +18,8 @@ package struct LogicalPlan: Sendable {
             let exchange = Exchange(
                 partitionCount: partitionCount,
                 keyGroupCount: KeyGroupCount.forPartitions(partitionCount),
-                payload: .values
+                payload: .values,
+                valueOrder: definition.valueOrder
             )
             operators += [.shuffle(exchange), .reduce(.general(reduce))]
         }

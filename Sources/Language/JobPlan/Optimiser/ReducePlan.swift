@@ -5,16 +5,18 @@ struct ReducePlan {
     let combine: CombineFunction?
     let payload: ShufflePayload
     let function: ReduceFunction
+    let valueOrder: ValueOrder?
     let rewrites: [Rewrite]
 
-    init(_ reduce: Closure, combiner: CombineFunction?) {
+    init(_ reduce: Closure, combiner: CombineFunction?, order: ValueOrder?) {
         let recognition: Rewrite
         let aggregated: AggregateReduce?
         let obstacle: RewriteObstacle?
         switch AggregateRecognition.recognised(reduce) {
         case .success(let found):
             let names = found.aggregates.map(\.kind.rawValue).joined(separator: ", ")
-            recognition = Rewrite(.aggregates, isApplied: true, "the values are only read through \(names)")
+            let unsorted: String = order == nil ? "" : ", so they need not be sorted"
+            recognition = Rewrite(.aggregates, isApplied: true, "the values are only read through \(names)\(unsorted)")
             (aggregated, obstacle) = (found, nil)
         case .failure(let found):
             recognition = Rewrite(.aggregates, isApplied: false, found.reason, at: found.range)
@@ -24,6 +26,7 @@ struct ReducePlan {
         self.combine = placement.combine
         self.payload = placement.payload
         self.function = aggregated.map { .aggregates($0) } ?? .general(reduce)
+        self.valueOrder = aggregated == nil ? order : nil
         self.rewrites = [recognition, placement.rewrite]
     }
 

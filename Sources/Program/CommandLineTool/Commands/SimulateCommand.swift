@@ -121,8 +121,8 @@ struct SimulateCommand: ToolCommand {
         var status = CommandStatus.done
         for job in jobs {
             do {
-                let expected = try job.undisturbedLines()
-                if !self.json { console.write("\(job.name): \(Quantity.exact(Int64(expected.count))) records") }
+                let expected = try job.undisturbedResult()
+                if !self.json { console.write("\(job.name): \(Quantity.exact(Int64(expected.lines.count))) records") }
                 for number in 0..<UInt64(self.runs ?? Self.jobRuns) {
                     var settings = SimulatedJob.Settings()
                     settings.seed = first &+ number

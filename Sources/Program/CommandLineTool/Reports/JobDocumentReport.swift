@@ -149,6 +149,7 @@ struct JobDocumentReport {
         // The records of a failed job may not have been committed.
         let place = output.isEmpty ? "" : (job.state == "failed" ? " for " : " in ") + output
         var text = "  \(name): \(job.state), \(records)\(place), \(job.seconds) s"
+        for counter in JobReport.lines(of: job.counters ?? [:]) { text += "\n    counter \(counter)" }
         guard let count = job.rejectedRecords, count > 0 else { return text }
         text += "\n  \(name): \(count) \(count == 1 ? "record was" : "records were") rejected, for example:"
         for example in job.rejectedExamples ?? [] { text += "\n    \(PlainText.line(example))" }

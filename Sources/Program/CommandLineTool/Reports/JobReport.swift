@@ -35,8 +35,16 @@ struct JobReport: Sendable {
         if summary.state != .failed, summary.health.hasProblem { lines.append(self.row("health", self.health)) }
         if let stream = summary.stream { lines += self.rows(of: stream) }
         if summary.spilledRuns > 0 { lines.append(self.row("spilled", self.spilled)) }
+        for (index, counter) in Self.lines(of: summary.counters).enumerated() {
+            lines.append(self.row(index == 0 ? "counters" : "", counter))
+        }
         if summary.rejectedRecords > 0 { lines += self.rejected }
         return lines.joined(separator: "\n")
+    }
+
+    /// Returns one line for each counter, sorted by name.
+    static func lines(of counters: [String: Int64]) -> [String] {
+        counters.sorted { $0.key < $1.key }.map { "\(PlainText.line($0.key)): \(Quantity.exact($0.value))" }
     }
 
     /// The verdict, together with any losses of earlier runs, which no other row or warning has reported.

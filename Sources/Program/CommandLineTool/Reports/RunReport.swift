@@ -38,7 +38,8 @@ struct RunReport: Sendable {
     }
 
     private static func object(_ job: JobSummary) -> JSONValue {
-        .object(
+        let additional: [JSONValue.Member] = job.stream.map(Self.members) ?? Self.counterMembers(job.counters)
+        return .object(
             [
                 .init("name", .string(job.name)),
                 .init("id", .string(job.id.rawValue)),
@@ -60,8 +61,13 @@ struct RunReport: Sendable {
                 .init("seconds", .seconds(job.elapsed)),
                 .init("failure", .text(job.failure.isEmpty ? nil : job.failure)),
                 .init("health", job.health.json),
-            ] + (job.stream.map(Self.members) ?? [])
+            ] + additional
         )
+    }
+
+    private static func counterMembers(_ counters: [String: Int64]) -> [JSONValue.Member] {
+        let values: [JSONValue.Member] = counters.sorted { $0.key < $1.key }.map { .init($0.key, .integer($0.value)) }
+        return values.isEmpty ? [] : [.init("counters", .object(values))]
     }
 
     /// Returns the additional JSON members of a streaming job.

@@ -27,8 +27,19 @@ package struct JobSimulation {
         package let seed: UInt64
         package let outcome: SimulatedJob.Outcome
 
-        /// The difference between this run and the fault-free run, in both output and dead letters.
+        /// The difference between this run and the fault-free run, in output, dead letters and counters.
         package let difference: ResultDifference
+    }
+
+    /// The result of a run, which can be compared with that of another.
+    package struct RunResult: Sendable {
+        /// The sorted output lines, followed by the dead letters.
+        package let lines: [String]
+        fileprivate let counters: [String: Int64]
+
+        fileprivate var comparedLines: [String] {
+            self.lines + self.counters.map { "counter \($0.key.debugDescription): \($0.value)" }.sorted()
+        }
     }
 
     package let name: String
@@ -47,28 +58,30 @@ package struct JobSimulation {
         self.context = context
     }
 
-    /// Returns the sorted output lines of a fault-free run, followed by its dead letters.
+    /// Returns the result of a fault-free run.
     ///
     /// The result is deterministic, so a seed always gives the same verdict.
-    package func undisturbedLines() throws(Problem) -> [String] {
+    package func undisturbedResult() throws(Problem) -> RunResult {
         var settings = SimulatedJob.Settings()
         settings.workerCount = 1
         settings.lossLimit = 0
         let (outcome, lines) = try self.run(settings)
         guard outcome.summary.state == .finished else { throw .undisturbed(outcome.summary.failure) }
-        return lines
+        return RunResult(lines: lines, counters: outcome.summary.counters)
     }
 
     /// Runs the job with the faults that a seed determines.
     ///
     /// - Parameters:
     ///   - settings: The seed and the fault settings.
-    ///   - expected: The result of ``undisturbedLines()``.
+    ///   - expected: The result of ``undisturbedResult()``.
     /// - Returns: The result of the run.
     /// - Throws: An error if the workers' scratch directory cannot be created.
-    package func run(_ settings: SimulatedJob.Settings, expecting expected: [String]) throws(Problem) -> Trial {
+    package func run(_ settings: SimulatedJob.Settings, expecting expected: RunResult) throws(Problem) -> Trial {
         let (outcome, lines) = try self.run(settings)
-        return Trial(seed: settings.seed, outcome: outcome, difference: ResultDifference(expected, lines))
+        let found: RunResult = RunResult(lines: lines, counters: outcome.summary.counters)
+        let difference: ResultDifference = ResultDifference(expected.comparedLines, found.comparedLines)
+        return Trial(seed: settings.seed, outcome: outcome, difference: difference)
     }
 
     private func run(_ settings: SimulatedJob.Settings) throws(Problem) -> (SimulatedJob.Outcome, [String]) {

@@ -78,11 +78,22 @@ package struct FailureText {
             error.code.message(evaluating: place.isGroup ? "one key" : "one record"),
             help: place.isGroup
                 ? "the error occurred while processing \(place.resource)\(self.misfit(among: place, error))"
+                    + self.sortAdvice(error)
                 : "the error occurred while evaluating the record at \(Self.text(of: place, line))\(record)"
-                    + (error.code.isProgramFault ? "" : "\nhelp: \(advice)"),
+                    + (error.code.isProgramFault || error.code == JobCounters.tooMany ? "" : "\nhelp: \(advice)"),
             at: error.range
         )
         return DiagnosticRenderer(source: self.source).text(diagnostic)
+    }
+
+    /// Returns a line of advice if a call of `sort` or `sort-by` has exceeded the memory limit.
+    private func sortAdvice(_ error: EvaluationError) -> String {
+        guard case .memoryLimit = error.code, error.range.start >= 0,
+            self.source.bytes.dropFirst(error.range.start).drop(while: { $0 == UInt8(ascii: "(") })
+                .starts(with: "sort".utf8)
+        else { return "" }
+        return
+            "\nhelp: in a define-mapreduce, remove the sort and set :sort-values true, which sorts the values on disk"
     }
 
     /// Describes the first record, in file and offset order, that emitted a value of the wrong type for the given key.

@@ -2,6 +2,8 @@ internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
+internal import FluentSyntax
+internal import JobPlan
 internal import Platform
 internal import WorkerService
 
@@ -119,11 +121,14 @@ struct JobEnds: Sendable {
 
     /// Commits the output of the given attempts to their stages' sinks, along with the dead letters in `outputs`.
     ///
-    /// If one sink fails to commit, the coordinator aborts all of them.
+    /// If one sink fails to commit, the coordinator aborts all of them. Nothing is committed if the job's `counters`
+    /// exceed a limit.
     func commitSinks(
         _ outputs: [SubtaskAttempt: SubtaskOutput],
-        of attempts: [SubtaskAttempt]
+        of attempts: [SubtaskAttempt],
+        counters: JobCounters
     ) -> BatchCoordinator.Input {
+        do { _ = try counters.values() } catch { return .commitFailed(JobFailure(.userError, message: error.message)) }
         var committed: [String] = []
         do {
             try BatchAttempt.current?.willCommit(tickets: self.work.sinks.compactMap(\.ticket))
@@ -175,6 +180,7 @@ struct JobEnds: Sendable {
         failure: JobFailure?,
         outputs: [SubtaskAttempt: SubtaskOutput],
         metrics all: BatchMetrics,
+        counters: JobCounters,
         elapsed: Duration
     ) -> JobSummary {
         let metrics = all.totals
@@ -202,6 +208,7 @@ struct JobEnds: Sendable {
             spilledRuns: metrics.spilledRuns,
             rejectedRecords: metrics.rejectedRecords,
             rejectedExamples: examples.records.map { FailureText.text(of: $0, self.sight) },
+            counters: state == .finished ? (try? counters.values()) ?? [:] : [:],
             elapsed: elapsed
         )
         if self.work.graph != nil {

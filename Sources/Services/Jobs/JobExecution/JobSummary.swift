@@ -48,6 +48,9 @@ package struct JobSummary: Sendable {
     /// `rejectedExamples` holds the position and reason of the first five.
     package let rejectedRecords: Int64
     package let rejectedExamples: [String]
+
+    /// The values of the counters that the job's functions incremented, which are empty unless the job has finished.
+    package let counters: [String: Int64]
     package let elapsed: Duration
 
     /// The final status of each stage of a graph job, or an empty list for other jobs.
@@ -84,6 +87,7 @@ package struct JobSummary: Sendable {
         spilledRuns: Int64 = 0,
         rejectedRecords: Int64 = 0,
         rejectedExamples: [String] = [],
+        counters: [String: Int64] = [:],
         elapsed: Duration,
         stream: StreamMetrics? = nil
     ) {
@@ -106,6 +110,7 @@ package struct JobSummary: Sendable {
         self.spilledRuns = spilledRuns
         self.rejectedRecords = rejectedRecords
         self.rejectedExamples = rejectedExamples
+        self.counters = counters
         self.elapsed = elapsed
         self.stream = stream
     }

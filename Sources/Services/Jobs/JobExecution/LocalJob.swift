@@ -2,6 +2,7 @@ package import ConnectorKit
 package import CoreTypes
 package import Engine
 package import FluentSyntax
+internal import JobPlan
 package import JobsCore
 internal import Locks
 internal import Platform
@@ -111,7 +112,10 @@ package final class LocalJob: Sendable {
         let (splits, outputs) = self.state.withLock { ($0.splits, $0.outputs) }
         switch effect {
         case .prepareSinks: self.report(self.ends.prepareSinks(sparing: splits))
-        case .commitSinks(let attempts): self.report(self.ends.commitSinks(outputs, of: attempts))
+        case .commitSinks(let attempts):
+            self.report(
+                self.ends.commitSinks(outputs, of: attempts, counters: .sum(of: outputs.values.map(\.counters)))
+            )
         case .abortSinks: self.report(self.ends.abortSinks())
         case .start, .stateChanged, .assign, .noMoreSplits, .store, .removeOutputs, .cancel, .failed:
             preconditionFailure("other effects are performed immediately")
@@ -139,6 +143,7 @@ package final class LocalJob: Sendable {
             failure: failures.last,
             outputs: outputs,
             metrics: BatchMetrics(subtasks: self.worker.metrics),
+            counters: .sum(of: outputs.values.map(\.counters)),
             elapsed: SystemMonotonicClock().now - self.started
         )
     }

@@ -201,6 +201,7 @@ extension DistributedJobState {
 extension SubtaskOutput {
     init(_ result: SubtaskResult) {
         self.init()
+        self.counters = result.counters
         self.parts = result.parts
         self.deadLetterParts = result.deadLetterParts
         self.rejectedExamples = result.rejections.map { RejectedRecord($0) }

@@ -235,7 +235,8 @@ package final class DistributedJob: Sendable {
                 return self.step(.commitFailed(JobFailure(.permanent, message: reason)))
             }
             self.state.withLock { $0.removeOutputs() }
-            self.step(self.ends.commitSinks(self.state.withLock { $0.outputs }, of: attempts))
+            let (outputs, counters) = self.state.withLock { ($0.outputs, $0.counters) }
+            self.step(self.ends.commitSinks(outputs, of: attempts, counters: counters))
         case .abortSinks:
             let isWanted =
                 self.settings.keepsOutput() || self.state.withLock { $0.isReplaced && self.ends.work.graph == nil }
@@ -283,6 +284,7 @@ package final class DistributedJob: Sendable {
                 failure: state.failures.last,
                 outputs: state.outputs,
                 metrics: state.currentMetrics,
+                counters: state.counters,
                 elapsed: SystemMonotonicClock().now - self.started
             )
         }

@@ -3,6 +3,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import Engine
 internal import Environment
+internal import JobPlan
 internal import WorkerService
 
 /// The job manager's connections to its workers.
@@ -50,6 +51,12 @@ struct DistributedJobState {
     /// `outputMetrics` holds the metrics for each stored output.
     var metrics: [SubtaskAttempt: WorkMetrics] = [:]
     private(set) var outputMetrics: [ShuffleOutput.ID: WorkMetrics] = [:]
+
+    /// The counters of each stored output that has any.
+    private var outputCounters: [ShuffleOutput.ID: JobCounters] = [:]
+
+    /// The counters of the whole job, which are known once its sinks are being committed.
+    private(set) var counters: JobCounters = JobCounters()
 
     /// The subtask that produced each stored shuffle output, if known to this run.
     private(set) var outputProducers: [ShuffleOutput.ID: SubtaskID] = [:]
@@ -113,7 +120,9 @@ struct DistributedJobState {
             case .removeOutputs: self.removeOutputs()
             case .cancel(let attempt): stops.append(attempt)
             case .prepareSinks: self.deferred.append(.prepareSinks)
-            case .commitSinks(let attempts): self.deferred.append(.commitSinks(attempts))
+            case .commitSinks(let attempts):
+                self.counters = self.acceptedCounters
+                self.deferred.append(.commitSinks(attempts))
             case .abortSinks: self.deferred.append(.abortSinks)
             case .failed(let failure): self.note(failure)
             }
@@ -124,6 +133,15 @@ struct DistributedJobState {
         if let stage = starts.first?.subtask.stage.rawValue {
             self.perform(self.fleet.step(.start(starts, senders: self.coordinator.senders(to: stage))))
         }
+    }
+
+    /// The counters of the stored outputs and attempts that make up the result, which cover each record and key once.
+    private var acceptedCounters: JobCounters {
+        let stored: [JobCounters] = self.coordinator.outputIDs.compactMap { self.outputCounters[$0] }
+        let finished: [JobCounters] = self.outputs.compactMap { attempt, output in
+            self.coordinator.mayContributeToResult(attempt) ? output.counters : nil
+        }
+        return JobCounters.sum(of: stored + finished)
     }
 
     /// Instructs the workers to remove their stored shuffle output.
@@ -146,6 +164,7 @@ struct DistributedJobState {
     /// `attempt` is the attempt that just produced the output, or nil if an earlier worker produced it.
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
         self.outputMetrics[stored.output.id] = stored.metrics
+        if !stored.counters.isEmpty { self.outputCounters[stored.output.id] = stored.counters }
         guard let attempt else { return }
         if !stored.summary.isEmpty { self.summaries[stored.output.id] = stored.summary }
         self.outputProducers[stored.output.id] = attempt.subtask

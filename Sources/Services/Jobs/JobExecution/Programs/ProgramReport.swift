@@ -223,7 +223,8 @@ package final class ProgramReport: RunObserver {
             outputBytes: summary.outputBytes,
             seconds: (summary.elapsed / .milliseconds(1)).rounded() / 1_000,
             rejectedRecords: summary.rejectedRecords,
-            rejectedExamples: summary.rejectedExamples.map { String($0.prefix(Self.lineBytesLimit)) }
+            rejectedExamples: summary.rejectedExamples.map { String($0.prefix(Self.lineBytesLimit)) },
+            counters: summary.counters.isEmpty ? nil : summary.counters
         )
     }
 }

@@ -21,6 +21,9 @@ package struct ProgramResult: Codable, Hashable, Sendable {
         package let rejectedRecords: Int64?
         package let rejectedExamples: [String]?
 
+        /// The values of the job's counters, or nil if it has none.
+        package var counters: [String: Int64]?
+
         /// The final metrics of each stage, or nil if the job is not a graph or the result would be too long.
         package var stages: [OperatorStatus]?
     }

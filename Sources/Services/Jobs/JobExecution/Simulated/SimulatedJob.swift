@@ -197,7 +197,8 @@ package final class SimulatedJob {
             self.workers[worker.place] = SteppedWorker(worker, self.prepare(worker))
             self.state.processes[worker] = SimulatedProcess()
         case .prepareSinks: self.state.step(self.ends.prepareSinks(sparing: self.state.splits))
-        case .commitSinks(let attempts): self.state.step(self.ends.commitSinks(self.state.outputs, of: attempts))
+        case .commitSinks(let attempts):
+            self.state.step(self.ends.commitSinks(self.state.outputs, of: attempts, counters: self.state.counters))
         case .abortSinks: self.state.step(self.ends.abortSinks())
         case .notify: break
         }
@@ -210,6 +211,7 @@ package final class SimulatedJob {
             failure: self.state.failures.last,
             outputs: self.state.outputs,
             metrics: self.state.currentMetrics,
+            counters: self.state.counters,
             elapsed: .milliseconds(self.now)
         )
         var outcome = Outcome(summary: summary)

@@ -229,7 +229,8 @@ final class MapSubtask: Subtask {
             let writer = try self.openWriter()
             stored = StoredOutput(
                 ShuffleOutput(id: writer.id, splits: self.readSplits),
-                metrics: metrics.since(self.storedMetrics)
+                metrics: metrics.since(self.storedMetrics),
+                counters: self.stage.takeCounters()
             )
             try writer.finish(stored)
         } catch {
@@ -269,6 +270,7 @@ final class MapSubtask: Subtask {
         output.deadLetterParts = self.stage.deadLetterPartsWritten
         output.rejectedExamples = self.stage.rejectedExamples
         output.misfits = self.stage.misfits
+        output.counters = self.stage.takeCounters()
         self.report.deliver(output, of: self.attempt)
         for target in self.targets { target.close() }
         self.report.report(.subtaskFinished(self.attempt))

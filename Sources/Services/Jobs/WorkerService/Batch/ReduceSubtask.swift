@@ -82,6 +82,7 @@ final class ReduceSubtask: Subtask {
         output.parts = try self.stage.finish()
         output.deadLetterParts = self.stage.deadLetterParts
         output.rejectedExamples = self.stage.rejectedExamples
+        output.counters = self.stage.takeCounters()
         self.publish()
         self.report.deliver(output, of: self.attempt)
         self.report.report(.subtaskFinished(self.attempt))

@@ -2,6 +2,7 @@ package import ConnectorKit
 package import JobsCore
 package import CoreTypes
 package import Engine
+package import JobPlan
 
 /// The interface through which subtasks report to the coordinator of their job.
 ///
@@ -56,6 +57,9 @@ package struct SubtaskOutput: Sendable {
 
     /// The records whose values the aggregate function rejected.
     package var misfits: [MisfitRecord] = []
+
+    /// The counters of the records and keys that no stored output covers.
+    package var counters: JobCounters = JobCounters()
 
     package init() {}
 }

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
+internal import JobPlan
 package import WireFormat
 
 extension WorkerMessage {
@@ -19,9 +20,47 @@ extension WorkerMessage {
 
         /// The form of `stored` for an output with a summary.
         case summarised
+
+        /// The counters of the outputs in the `ready`, `stored` or `output` message that follows.
+        case counted
+    }
+
+    /// The counters of each output that the message reports.
+    private var counters: [JobCounters] {
+        switch self {
+        case .ready(let found): found.map(\.counters)
+        case .stored(let stored, _): [stored.counters]
+        case .output(_, let result): [result.counters]
+        default: []
+        }
+    }
+
+    private mutating func setCounters(_ counters: [JobCounters]) throws(MessageError) {
+        guard counters.count == self.counters.count else { throw .invalid("the counters of a message", offset: 1) }
+        switch self {
+        case .ready(var found):
+            for index in found.indices { found[index].counters = counters[index] }
+            self = .ready(found)
+        case .stored(var stored, let attempt):
+            stored.counters = counters[0]
+            self = .stored(stored, by: attempt)
+        case .output(let attempt, var result):
+            result.counters = counters[0]
+            self = .output(attempt, result)
+        default: break
+        }
     }
 
     package var bytes: [UInt8] {
+        let counters: [JobCounters] = self.counters
+        guard counters.contains(where: { !$0.isEmpty }) else { return self.bytesWithoutCounters }
+        var writer: MessageWriter = MessageWriter()
+        writer.write(Tag.counted.rawValue)
+        writer.write(counters) { part, writer in part.write(to: &writer) }
+        return writer.bytes + self.bytesWithoutCounters
+    }
+
+    private var bytesWithoutCounters: [UInt8] {
         var writer = MessageWriter()
         switch self {
         case .join(let token, let worker, let host, let port):
@@ -84,7 +123,13 @@ extension WorkerMessage {
 
     package init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(bytes)
-        switch Tag(rawValue: try reader.read()) {
+        var tag: Tag? = Tag(rawValue: try reader.read())
+        var counters: [JobCounters] = []
+        if tag == .counted {
+            counters = try reader.readArray { reader throws(MessageError) in try JobCounters(from: &reader) }
+            tag = Tag(rawValue: try reader.read())
+        }
+        switch tag {
         case .join: self = try Self.readJoin(from: &reader)
         case .ready:
             self = .ready(try reader.readArray { reader throws(MessageError) in try StoredOutput(from: &reader) })
@@ -113,8 +158,9 @@ extension WorkerMessage {
         case .reading: self = .reading(SplitID(rawValue: try reader.readCount()), from: try reader.read())
         case .piece: self = .piece(try RelayedPiece(from: &reader, isIndexed: false))
         case .indexedPiece: self = .piece(try RelayedPiece(from: &reader, isIndexed: true))
-        case nil: throw .invalid("the kind of message", offset: 0)
+        case .counted, nil: throw .invalid("the kind of message", offset: 0)
         }
+        if !counters.isEmpty { try self.setCounters(counters) }
         try reader.end()
     }
 

@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import JobsCore
 package import CoreTypes
+package import JobPlan
 
 /// The static information that a worker process needs about its job.
 package struct JobDescription: Hashable, Sendable {
@@ -146,10 +147,12 @@ package struct SubtaskResult: Hashable, Sendable {
     package var parts: [SinkPart] = []
     package var deadLetterParts: [SinkPart] = []
     package var rejections: [Rejection] = []
+    package var counters: JobCounters = JobCounters()
 
     package init() {}
 
     init(_ output: SubtaskOutput) {
+        self.counters = output.counters
         self.parts = output.parts
         self.deadLetterParts = output.deadLetterParts
         self.rejections = output.rejectedExamples.map { Rejection($0) }

@@ -93,8 +93,8 @@ package final class OutputStore: Sendable {
         let names = (try? self.disk.list(self.directory)) ?? []
         return names.filter { $0.hasPrefix("\(self.key)-") && $0.hasSuffix(Self.suffix) }.compactMap { name in
             guard let file = try? ShuffleFile(disk: self.disk, path: "\(self.directory)/\(name)") else { return nil }
-            var reader = MessageReader(file.label)
-            guard let stored = try? StoredOutput(from: &reader), self.path(of: stored.output.id).hasSuffix(name) else {
+            guard let stored = try? StoredOutput(label: file.label), self.path(of: stored.output.id).hasSuffix(name)
+            else {
                 return nil
             }
             self.files.withLock { $0[stored.output.id] = .some(file) }
@@ -144,8 +144,6 @@ final class OutputWriter {
     }
 
     func finish(_ stored: StoredOutput) throws(SpillError) {
-        var writer = MessageWriter()
-        stored.write(to: &writer)
-        try self.file.finish(label: writer.bytes, as: self.path)
+        try self.file.finish(label: stored.label, as: self.path)
     }
 }
