@@ -423,6 +423,7 @@ verify-part-backups:
 	$(LONG_TESTS) -k test_backups
 
 verify-part-jobs:
+	$(LONG_TESTS) -k test_many_rounds
 	scripts/rebalance-cluster $(WEIR) --stay 5
 	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
 	scripts/trace-cluster $(WEIR)

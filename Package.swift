@@ -335,7 +335,10 @@ let services: [Target] = [
     ),
     target(
         "Services/Jobs/JobsCore",
-        ["CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ClusterCore", "Counters", "SimulationSwitch"]
+        [
+            "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ClusterCore", "Counters", "Encodings",
+            "SimulationSwitch",
+        ]
     ),
     target(
         "Services/Jobs/Storage",
@@ -394,7 +397,10 @@ let services: [Target] = [
         ],
         isCold: true
     ),
-    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "Encodings", "Expressions", "SQLBinder", "SQLSyntax"]),
+    target(
+        "Services/SQL/PostgresProtocol",
+        ["Calendars", "Columns", "Encodings", "Expressions", "SQLBinder", "SQLSyntax"]
+    ),
     target(
         "Services/SQL/SQLServer",
         [
@@ -633,7 +639,7 @@ let testTargets: [Target] = [
     ),
     testTool("Exchange", ["WorkerService", "SecureChannels", "Platform"]),
     tests("WireFormatTests", ["WireFormat", "CoreTypes"]),
-    testKit("ReferenceInterpreter", ["CoreTypes", "FluentSyntax", "RegularExpressions", "Engine"]),
+    testKit("ReferenceInterpreter", ["CoreTypes", "Encodings", "FluentSyntax", "RegularExpressions", "Engine"]),
     testKit(
         "EngineTestKit",
         [

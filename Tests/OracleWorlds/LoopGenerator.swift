@@ -23,6 +23,9 @@ struct LoopGenerator {
     private static let forms: [Character: [String]] = [
         "N": [
             "(+ N N)", "(- N N)", "(* N N)", "(/ N N)", "(+ N N N)", "(- N N N)", "(dec N)", "(- N 0)", "(abs N)",
+            "(bit-and I (bit-not I))", "(bit-xor I (bit-or I I) N)", "(bit-shift-left I I)", "(sin N)",
+            "(bit-shift-right (- I I) I)", "(unsigned-bit-shift-right (- I I) I)", "(or (max-by (lambda (x) N) L) 0)",
+            "(sum (map-indexed (lambda (y x) (+ y N)) (take-while (lambda (x) B) (drop-while (lambda (x) B) L))))",
             "(sqrt N)", "(min N N)", "(max N N)",
             "(max N N N)", "(quot (- I I) I)", "(mod (- I I) 3)", "(rem I I)", "(if B N N)", "(nth L I N)",
             "(or (last L) N)", "(or (second L) 0)", "(get L I 0)",

@@ -1,5 +1,9 @@
 extension Grammar {
     static let integers = [
+        "(bit-and <I> (bit-not <I>))", "(bit-or <I> (bit-xor <I> <I> <I>))",
+        "(bit-shift-left (bit-shift-right <I> (mod <I> 64)) <I>)", "(unsigned-bit-shift-right <I> 3)",
+        "(random-int <A> <I>)", "(or (index-of <S> <S> <I>) (index-of <L> <I>) 0)",
+        "(or (max-by (fn ($x) <A|$x:I>) <L>) (min-by - <L>) 0)", "(count (set-union <Z> (set-intersection <Z> <Z>)))",
         "(sum (map (fn ($f) ($f <I>)) (for ($x <L>) (lambda ($y) (+ $x $y)))))",
         "(letrec (($total (fn ($n) (if (< $n 1) <I|$n:I> (+ $n ($total (dec $n))))))) ($total 12))",
         "(let (($make (lambda ($k) (fn ($z) (- $z <I|$k:I>))))) (($make <I>) <I>))", "(count (distinct [<A> <A> <A>]))",
@@ -36,6 +40,8 @@ extension Grammar {
     ]
 
     static let floats = [
+        "(log (exp <F>))", "(log10 <I>)", "(atan2 (sin <F>) (cos <I>))", "(atan (tan <F>))",
+        "(+ (asin (random <A>)) (acos <F>))", "(or (stddev <L>) (variance [<F> <I>]))",
         "(min (/ 0.0 0.0) <F>)", "(max [<F> <I> (/ 0.0 0.0)])", "(+ 9007199254740993 <F>)",
         "(sum [9007199254740993 <F>])", "(sum (map (fn ($x) (/ $x 10)) <L>))", "(pow <I> -1)",
         "(quantile <F> [<I> <F>])", "(round (* <F> 1000))", "(round <F> <I>)", "(round (/ <I> 8) 2)",
@@ -60,6 +66,10 @@ extension Grammar {
     ]
 
     static let strings = [
+        "(pad-left (pad-right <S> (mod <I> 9)) 12 <S>)", "(md5 (sha256 <S>))", "(base64-decode (base64-encode <S>))",
+        "(url-decode (str (url-encode <S>) <S>))", "(str (parse-url (str \"a://\" <S> \"/?\" <S>)))",
+        "(str (set-difference <Z> <Z>) (partition-by (fn ($x) <A|$x:I>) <L>))",
+        "(str (partition <I> 2 <L> <L>) (partition-all 2 <I> <L>) (partition 2 <L>))",
         "(str (sort [<A> <A> <A>]))", "(str [<A> {:k <A>} nil])", "(to-json {:a [<A> {\"k\" <A>}] 1 <A>})",
         "(str (distinct [<A> <A> <A>]))", "(str (sort (for ($x <L>) [<A|$x:I> $x])))", "(str (split <S> #\"b*\"))",
         "(replace <S> #\"\" \"-\")", "(str (re-find-all #\"(a)|(b)|\\s\" <S>))", "(str (re-find-all #\"x*\" <S>))",
@@ -85,6 +95,8 @@ extension Grammar {
     ]
 
     static let integerLists = [
+        "(map-indexed <G> <L>)", "(take-while (fn ($x) <B|$x:I>) <L>)", "(drop-while (fn ($x) <B|$x:I>) <L>)",
+        "(apply map-indexed [(fn ($i $x) <I|$i:I,$x:I>) <L>])",
         "(sort [<I> <F> <I>])", "(take -1 <L>)", "(rest (rest <L>))", "(keys {<I> 1 2.0 2 -0.0 3})",
         "[<I> <I>]", "(list <I> <I> <I>)", "(range (mod <I> 9))", "(range 0 10 3)", "(range 1 (rem <I> 20) 2)",
         "(map (fn ($x) <I|$x:I>) <L>)",
@@ -111,6 +123,8 @@ extension Grammar {
     ]
 
     static let maps = [
+        "(select-keys <M> [<K> <A> <K>])", "(assoc-in <M> [<A> <K>] <I>)",
+        "(update-in {:a <M>} [:a <K>] (fnil + 0) <I>)", "(apply update-in [<M> [<K>] list <I>])",
         "(parse-json \"{\\\"a\\\": 1, \\\"b\\\": [2, 3.0, null], \\\"a\\\": 4}\")",
         "(group-by (fn ($x) (mod $x 2)) <L>)", "(update <M> <A> (fn ($v) <I>))", "(assoc nil <K> <I>)",
         "(dissoc <M> <A>)", "(conj {} <L>)", "(frequencies <W>)", "(update <M> <K> (fnil + 0) <I>)",

@@ -36,7 +36,7 @@ extension Interpreter {
         case .parseJSON, .toJSON, .parseTime, .formatTime, .hash:
             try self.performConversion(call)
         default:
-            try self.performEffect(call)
+            try self.performLibrary(call) ?? self.performEffect(call)
         }
     }
 

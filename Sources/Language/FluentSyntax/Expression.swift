@@ -213,6 +213,9 @@ package struct JobForm: Sendable {
     /// The clauses of a `define-dataflow`; nil for other forms.
     package let dataflow: DataflowForm?
 
+    /// The parameters of a job that is defined as a function, whose calls evaluate the options; nil for other jobs.
+    package internal(set) var parameters: [Variable]?
+
     package init(
         kind: Kind,
         name: String,

@@ -51,7 +51,11 @@ final class ProgramContext: Sendable {
         self.program = program
         var options = options
         if program.mayRepeatBatchJobs, options.only == nil || options.streamFeed != nil {
-            options.streaming.batches = BatchRecorder(streams: program.streamNames, options.streaming)
+            options.streaming.batches = BatchRecorder(
+                streams: program.streamNames,
+                options.streaming,
+                hasRounds: program.hasJobWithParameters
+            )
         }
         self.options = options
         self.catalog = connectors

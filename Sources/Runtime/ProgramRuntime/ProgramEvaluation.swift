@@ -18,7 +18,10 @@ struct ProgramEvaluation: ~Copyable {
     /// The flag is false for forms that only define functions or values for actors to use.
     private let needActors: [Bool]
     private var machine: Machine<ProgramHost>
-    private(set) var definitions: [ProgramDefinition] = []
+    private var plainDefinitions: [ProgramDefinition] = []
+
+    /// The jobs without parameters, and the calls of other jobs if the program is being planned.
+    var definitions: [ProgramDefinition] { self.plainDefinitions + self.machine.host.jobs.plannedCalls }
 
     /// The error for the first job that could not be planned because its definition depends on run-time results.
     private(set) var unplanned: ProgramProblem?
@@ -91,6 +94,9 @@ struct ProgramEvaluation: ~Copyable {
         guard !isPlanning else { return }
         let end = self.context.source.bytes.count
         try self.startActors(before: SourceRange(start: end, end: end))
+        do { try self.context.repeatRounds(readBy: nil, at: SourceRange(start: end, end: end)) } catch {
+            if !self.context.wasCancelled { throw .failed(error.code.message) }
+        }
         if let deviation = self.machine.host.journal.deviation { throw self.problem(deviation) }
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
     }
@@ -192,7 +198,7 @@ struct ProgramEvaluation: ~Copyable {
                 program: self.context.source,
                 parameters: self.context.options.parameters
             )
-            self.definitions.append(definition)
+            self.plainDefinitions.append(definition)
             let handle = self.machine.host.handles.add(.definition(definition))
             self.machine.setGlobal(form.name, to: handle)
         } catch {

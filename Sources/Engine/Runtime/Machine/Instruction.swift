@@ -173,6 +173,8 @@ package enum Opcode: UInt8, Sendable {
     case rethrow
     /// a ← connector number c of the program, built from the arguments and options starting at b
     case connector
+    /// a ← the job that the host defines from the list in b, which has its name, its arguments and its options
+    case makeJob
     /// Starts a transaction.
     ///
     /// `extra` is the builtin that started it, and register a holds its timeout.

@@ -46,6 +46,7 @@ extension Machine where Host: ~Copyable {
         case .rethrow: throw self.pendingErrors[Int(registers[i.a].integer)].code
         case .beginTransaction, .endTransaction, .failTransaction: try self.performTransaction(i, registers)
         case .connector: try self.makeConnector(i, registers)
+        case .makeJob: registers[i.a] = try self.makeJob(registers[i.b].elements)
         default: preconditionFailure("the main loop handles this instruction")
         }
     }
@@ -88,6 +89,18 @@ extension Machine where Host: ~Copyable {
         do throws(EvaluationError) {
             let range = self.failingRange()
             registers[i.a] = try self.host.makeConnector(call, at: range, in: &self.workspace.arena)
+        } catch {
+            throw error.code
+        }
+    }
+
+    private mutating func makeJob(_ parts: Elements) throws(Code) -> Value {
+        do throws(EvaluationError) {
+            let range: SourceRange = self.failingRange()
+            var values: [Constant] = []
+            for index in 1..<parts.count { values.append(try self.export(parts[index], at: range)) }
+            let options: [Constant] = Array(values.dropFirst())
+            return try self.host.makeJob(parts[0].text.string, arguments: values[0], options: options, at: range)
         } catch {
             throw error.code
         }

@@ -130,7 +130,7 @@ extension Machine where Host: ~Copyable {
             case .loadGlobal, .storeGlobal, .makeClosure, .patchCapture, .makeMap, .builderBegin,
                 .builderAppendAll, .builderFinish, .iterateBegin, .rangeBegin, .checkFunction, .noMatch, .pushHandler,
                 .pushCleanup, .popHandler, .rethrow, .connector, .beginTransaction, .endTransaction, .failTransaction,
-                .makeRecord, .storeOwned, .zipBegin, .sumFinish:
+                .makeRecord, .storeOwned, .zipBegin, .sumFinish, .makeJob:
                 unsafe self.next = pc
                 try self.performRarely(i, registers)
             }

@@ -71,6 +71,14 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
+    /// Creates a `.handle` for a call of a job with parameters, whose options are in the order of its form.
+    mutating func makeJob(
+        _ name: String,
+        arguments: Constant,
+        options: [Constant],
+        at range: SourceRange
+    ) throws(EvaluationError) -> Value
+
     /// Returns the serialisable constant that represents this handle when a lambda that captures it is sent to workers,
     /// or nil if the handle cannot be sent.
     func constant(ofHandle handle: Int) -> Constant?
@@ -162,6 +170,15 @@ extension MachineHost where Self: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         throw EvaluationError(.host(message: "\(call.name) cannot be used inside a job's function"), at: range)
+    }
+
+    package mutating func makeJob(
+        _ name: String,
+        arguments: Constant,
+        options: [Constant],
+        at range: SourceRange
+    ) throws(EvaluationError) -> Value {
+        throw EvaluationError(.host(message: "the job \(name) can be called only at the top level"), at: range)
     }
 
     package func constant(ofHandle handle: Int) -> Constant? { nil }

@@ -147,7 +147,11 @@ extension ProgramCompiler {
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
         let range = call.range
-        let callee = try self.compileCallee(arguments[0], argumentCount: call.builtin == .mapIndexed ? 2 : 1, in: &builder)
+        let callee = try self.compileCallee(
+            arguments[0],
+            argumentCount: call.builtin == .mapIndexed ? 2 : 1,
+            in: &builder
+        )
         // Only `sort-by` has an argument between the function and the sequence.
         let order = arguments.count == 3 ? try self.operand(arguments[1], in: &builder) : nil
         let sequence = arguments[arguments.count - 1]

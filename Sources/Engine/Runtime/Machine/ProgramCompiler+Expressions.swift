@@ -131,6 +131,10 @@ extension ProgramCompiler {
             try self.compileConnector(name, arguments, options, to: target, in: &builder, at: range)
         case .define(let name, let value):
             try self.compileDefine(name, value, to: destination, in: &builder, at: range)
+        case .defineJob(let job) where job.parameters != nil:
+            let target = destination ?? builder.allocate()
+            let parts: Int = try self.operand(job.parts(at: range), in: &builder)
+            builder.emit(Instruction(.makeJob, a: target, b: parts), range)
         default:
             throw CompilationError(
                 "nested-job",

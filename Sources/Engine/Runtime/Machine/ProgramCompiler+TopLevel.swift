@@ -33,6 +33,10 @@ extension ProgramCompiler {
                 forms.append(.expression(try self.add(form, scope: scope), isDefinition: form.isDefinition, form.range))
                 continue
             }
+            if let definition = job.function(at: form.range) {
+                forms.append(.expression(try self.add(definition, scope: scope), isDefinition: true, form.range))
+                continue
+            }
             // The job's name is a global, which is set by the code that submits jobs.
             _ = self.slot(of: job.name)
             var options: [TopLevelForm.JobOption] = []
@@ -50,6 +54,32 @@ extension ProgramCompiler {
         let number = self.declare(lambda, captured: [], scope: scope)
         try self.compilePending()
         return FunctionIndex(rawValue: number)
+    }
+}
+
+extension JobForm {
+    /// Returns the definition of the function that a job with parameters is, or nil for any other job.
+    fileprivate func function(at range: SourceRange) -> Expression? {
+        guard let parameters = self.parameters else { return nil }
+        func make(_ kind: Expression.Kind) -> Expression { Expression(kind, range: range) }
+        let arguments: [Variable] = parameters.enumerated().map { Variable(id: -1 - $0.offset, name: $0.element.name) }
+        // A list reads the results of an earlier job into memory, so that the job's functions can capture them.
+        let bindings: [Binding] = zip(parameters, arguments).map {
+            Binding($0, make(.builtin(.first, arguments: [make(.list([make(.variable($1))]))])))
+        }
+        let body: Expression = make(.let(bindings, body: make(.defineJob(self))))
+        let lambda = Lambda(name: self.name, parameters: arguments, body: body, captured: [], range: range)
+        return make(.define(self.name, make(.lambda(lambda))))
+    }
+
+    /// Returns the operand of ``Opcode/makeJob``.
+    func parts(at range: SourceRange) -> Expression {
+        let name = Expression(.constant(.symbol(self.name)), range: range)
+        let arguments: [Expression] = (self.parameters ?? []).map { Expression(.variable($0), range: range) }
+        return Expression(
+            .list([name, Expression(.list(arguments), range: range)] + self.options.map(\.value)),
+            range: range
+        )
     }
 }
 

@@ -66,7 +66,9 @@ extension LoopTranslator {
 
     private func combineBits(_ operation: String, _ operands: [IRValue]) {
         self.ir.require(operands, are: .integer, else: self.slow)
-        self.finish(IRValue(.integer, operands.dropFirst().reduce(operands[0].bits) { self.ir(operation, $0, $1.bits) }))
+        self.finish(
+            IRValue(.integer, operands.dropFirst().reduce(operands[0].bits) { self.ir(operation, $0, $1.bits) })
+        )
     }
 
     private func computeFloat(_ operation: String, _ operands: [IRValue]) {

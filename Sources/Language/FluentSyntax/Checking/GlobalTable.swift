@@ -25,6 +25,7 @@ struct GlobalTable {
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
     private(set) var definesServices = false
+    private(set) var jobsWithParameters: Set<String> = []
 
     init(_ forms: [SyntaxNode]) {
         // If the program defines a name that is also a built-in form, its own definition wins, even if it appears after
@@ -41,6 +42,10 @@ struct GlobalTable {
         if let defining = DefiningForm(rawValue: head) {
             guard defining.isReserved || !bound.contains(head) else { return }
             let definition = defining.definition
+            if case .job = definition.role, case .list(let signature) = items[1].kind, let name = signature.first {
+                self.jobsWithParameters.insert(name.symbol ?? "")
+                return self.add(name, .function(parameterCount: signature.count - 1))
+            }
             self.add(items[1], definition.role)
             definition.declare?(&self.actors, items)
             if defining == .service { self.definesServices = true }

@@ -96,6 +96,7 @@ extension Lowering {
         if let definition = arguments.first, builtin.takesSubmittedJob {
             self.checkIsSubmitted(definition, for: builtin)
         }
+        if builtin == .submitJob { self.checkHasArguments(job: arguments[0]) }
         return Expression(.builtin(builtin, arguments: arguments), range: range)
     }
 

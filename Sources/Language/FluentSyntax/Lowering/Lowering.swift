@@ -66,6 +66,9 @@ struct Lowering {
             return self.refuseImport(isTopLevel: true, at: form.range)
         }
         guard let defining = self.definingForm(head) else { return self.lower(form) }
+        if case .job = defining.definition.role, items.count > 1, case .list = items[1].kind {
+            return self.lowerJobWithParameters(defining, items, range: form.range)
+        }
         return defining.definition.lower(&self, items, form.range)
     }
 

@@ -45,6 +45,12 @@ extension Program {
         let jobs = self.forms.compactMap { form -> (name: String, range: SourceRange)? in
             if case .defineJob(let job) = form.kind { (job.name, form.range) } else { nil }
         }
+        for form in self.forms {
+            guard case .defineJob(let job) = form.kind, job.parameters != nil, !self.submitsJobs else { continue }
+            let message: String = "the job \(job.name) has parameters, so it runs only if the program submits it"
+            let help: String = "add (submit-job (\(job.name) argument…))"
+            return Diagnostic(severity, "no-submission", message, help: help, at: form.range)
+        }
         guard jobs.count > 1, let first = jobs.first, !self.submitsJobs else { return nil }
         return Diagnostic(
             severity,

@@ -17,7 +17,9 @@ enum IdentifierFunctions {
             return call.run(
                 .text { row, output in
                     let bytes: Bytes = row.text(0)
-                    let digest = buffer.bytes[0..<(unsafe algorithm.write(of: bytes.base, count: bytes.count, to: buffer.base))]
+                    let digest = buffer.bytes[
+                        0..<(unsafe algorithm.write(of: bytes.base, count: bytes.count, to: buffer.base))
+                    ]
                     if isHexadecimal { output.append(hex: digest) } else { output.append(digest) }
                     return true
                 }

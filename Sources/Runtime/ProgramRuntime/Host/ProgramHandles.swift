@@ -4,7 +4,8 @@ internal import JobPlan
 
 /// An object outside the virtual machine that a program value refers to.
 enum ProgramHandle {
-    case definition(ProgramDefinition)
+    /// A job, and the arguments of its call if it has parameters.
+    case definition(ProgramDefinition, arguments: Constant? = nil)
     case connector(ConnectorCall)
     case job(RunningJob)
     /// A Raft node, identified by its index in ``ClusterForms/raftNodes``.

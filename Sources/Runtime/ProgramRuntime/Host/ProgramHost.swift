@@ -132,6 +132,15 @@ struct ProgramHost: ~Copyable, MachineHost {
         try self.handles.makeConnector(call, at: range)
     }
 
+    mutating func makeJob(
+        _ name: String,
+        arguments: Constant,
+        options: [Constant],
+        at range: SourceRange
+    ) throws(EvaluationError) -> Value {
+        try self.jobs.define(name, arguments: arguments, options: options, isPlanning: self.isPlanning, at: range)
+    }
+
     func constant(ofHandle handle: Int) -> Constant? { self.handles.constant(ofHandle: handle) }
 
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? {

@@ -79,6 +79,7 @@ final class ClusterJob: JobDriver {
             inputRecords: job?.inputRecords ?? 0,
             outputRecords: job?.outputRecords ?? 0,
             outputBytes: job?.outputBytes ?? 0,
+            counters: job?.counters ?? [:],
             elapsed: self.elapsed
         )
     }

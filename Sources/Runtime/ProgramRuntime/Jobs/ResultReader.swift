@@ -10,7 +10,7 @@ internal import JobPlan
 final class ResultReader {
     private let source: any Source
     private let format: RecordFormat
-    private let range: SourceRange
+    let range: SourceRange
     private var splits: [Split] = []
     private var nextSplit = 0
     private var reader: (any SourceReader)?

@@ -24,12 +24,36 @@ extension DistributedJob: JobDriver {}
 extension StreamJob: JobDriver {}
 extension RestartingStream: JobDriver {}
 
+/// A job that has ended in this run, or that an earlier run has finished.
+struct EndedJob: JobDriver {
+    let summary: JobSummary
+    var lastSnapshot: JobSnapshot?
+
+    var id: JobID { self.summary.id }
+    func run() -> JobSummary { self.summary }
+    func snapshot() -> JobSnapshot {
+        self.lastSnapshot ?? JobSnapshot(id: self.id, name: self.summary.name, state: .finished, elapsed: .zero)
+    }
+    func cancel() {}
+}
+
+/// The driver of a job, which is replaced when a batch job ends, so that a loop over jobs does not keep their buffers.
+private final class DriverSlot: Sendable {
+    let driver: Mutex<any JobDriver>
+
+    init(_ driver: any JobDriver) { self.driver = Mutex(driver) }
+}
+
 /// A job that a program has submitted, running on its own thread.
 final class RunningJob: Sendable {
     let name: String
 
     let definition: ProgramDefinition
-    private let job: any JobDriver
+
+    /// The canonical path of the directory that `job:get-results` reads.
+    let resultDirectory: String?
+    private let slot: DriverSlot
+    private var job: any JobDriver { self.slot.driver.withLock { $0 } }
     private let observer: any RunObserver
     private let held = Mutex<PinnedThreads?>(nil)
     private let result = Mutex<JobSummary?>(nil)
@@ -38,9 +62,11 @@ final class RunningJob: Sendable {
     init(_ definition: ProgramDefinition, job: any JobDriver, observer: any RunObserver) throws(EnvironmentError) {
         self.name = definition.name
         self.definition = definition
-        self.job = job
+        self.resultDirectory = definition.directories.first
+        let slot = DriverSlot(job)
+        self.slot = slot
         self.observer = observer
-        observer.jobStarted(definition.name) { job.snapshot() }
+        observer.jobStarted(definition.name) { slot.driver.withLock { $0 }.snapshot() }
         try self.held.withLock { held throws(EnvironmentError) in
             held = try PinnedThreads(count: 1, name: "weir-job", isPinned: false) { _ in self.runToEnd() }
         }
@@ -48,6 +74,11 @@ final class RunningJob: Sendable {
 
     private func runToEnd() {
         let summary = self.job.run()
+        if self.isBatch {
+            let ended = EndedJob(summary: summary, lastSnapshot: self.job.snapshot())
+            // The driver is released outside the lock.
+            _ = self.slot.driver.withLock { exchange(&$0, with: ended) }
+        }
         self.result.withLock { $0 = summary }
         self.observer.jobEnded(summary)
     }

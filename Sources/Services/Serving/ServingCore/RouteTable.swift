@@ -36,7 +36,8 @@ package struct RouteTable: Sendable {
     }
 
     private func match(_ method: String, _ path: UnsafeBufferPointer<UInt8>) -> Match {
-        guard unsafe !path.contains(UInt8(ascii: "%")) || PercentEncoding.decoded(path, plusIsSpace: false) != nil else {
+        guard unsafe !path.contains(UInt8(ascii: "%")) || PercentEncoding.decoded(path, plusIsSpace: false) != nil
+        else {
             return .malformed
         }
         var allowed: [String] = []

@@ -6,6 +6,7 @@ internal import JobExecution
 internal import JobPlan
 internal import JobsCore
 internal import Locks
+internal import Storage
 
 /// The place of a submitted job in the ledger of its program.
 struct BatchSubmission: Sendable {
@@ -14,6 +15,9 @@ struct BatchSubmission: Sendable {
 
     /// The record of the earlier run whose output is still valid.
     var finished: BatchLedger.Entry?
+
+    /// Whether the job has finished, but a later job of an earlier run has replaced its output.
+    var isStale = false
 
     /// The numbers of the commit markers of the job's sinks in the store.
     var storeSinks = 0..<0
@@ -26,12 +30,20 @@ struct BatchSubmission: Sendable {
 struct BatchRuns {
     var isInHandler = false
     var storeSinkCount = 0
+    var history = RoundHistory()
+
+    /// A hash of the arguments of all jobs so far, or nil before the first job with parameters.
+    var argumentsHash: UInt64?
 
     /// The skipped jobs whose output consists of local directories that this machine does not have.
     var missing: [(definition: ProgramDefinition, key: String)] = []
 }
 
 extension Program {
+    var hasJobWithParameters: Bool {
+        self.forms.contains { if case .defineJob(let job) = $0.kind { job.parameters != nil } else { false } }
+    }
+
     /// Whether the program may restart after one of its batch jobs has finished.
     var mayRepeatBatchJobs: Bool {
         self.submitsJobs
@@ -58,7 +70,7 @@ extension ProgramContext {
     }
 
     /// Looks up a job in the ledger, in the order in which the program submits its jobs.
-    func submission(of definition: ProgramDefinition) -> BatchSubmission {
+    func submission(of definition: ProgramDefinition, arguments: Constant?) -> BatchSubmission {
         if case .stream = definition { return BatchSubmission() }
         var batch = self.batchRuns.withLock { runs in
             guard !runs.isInHandler else { return BatchSubmission(isFromHandler: true) }
@@ -67,15 +79,31 @@ extension ProgramContext {
             return BatchSubmission(storeSinks: first..<runs.storeSinkCount + 1)
         }
         guard let recorder = self.options.streaming.batches, !batch.isFromHandler else { return batch }
-        let key = recorder.nextKey([definition.name] + (definition.inputs + definition.sinks).flatMap(\.names))
+        let names: [String] = [definition.name] + (definition.inputs + definition.sinks).flatMap(\.names)
+        let key: String = recorder.nextKey(names + self.identity(of: arguments))
         batch.key = key
-        guard let entry = recorder.ledger[key], entry.isFinished, !self.hasLostOutput(definition, entry, recorder)
-        else { return batch }
+        guard let entry = recorder.ledger[key], entry.isFinished else { return batch }
+        batch.isStale = self.isReplaced(definition, entry, recorder)
+        guard batch.isStale || !self.hasLostOutput(definition, entry, recorder) else { return batch }
         batch.finished = entry
-        if definition.sinks.allSatisfy({ $0.outputDirectory.map { JobOutput(directory: $0).isMissing } == true }) {
+        if !batch.isStale,
+            definition.sinks.allSatisfy({ $0.outputDirectory.map { JobOutput(directory: $0).isMissing } == true })
+        {
             self.batchRuns.withLock { $0.missing.append((definition, key)) }
         }
         return batch
+    }
+
+    /// Returns the part of a key that depends on arguments, including those of earlier jobs, whose output may be read.
+    private func identity(of arguments: Constant?) -> [String] {
+        // Arguments that cannot be encoded match no earlier run.
+        let bytes: [UInt8]? = arguments.map {
+            (try? OptionValues(self.lambdaIndex).encode(["": $0])) ?? Array(self.uuid().utf8)
+        }
+        return self.batchRuns.withLock { runs in
+            if let bytes { runs.argumentsHash = CheckpointManifest.hash("\(runs.argumentsHash ?? 0) ".utf8 + bytes) }
+            return runs.argumentsHash.map { [String($0)] } ?? []
+        }
     }
 
     private func hasLostOutput(
@@ -103,6 +131,7 @@ extension ProgramContext {
         readBy inputs: [JobFootprint.Input],
         at range: SourceRange
     ) throws(EvaluationError) -> [RunningJob] {
+        try self.repeatRounds(readBy: inputs, at: range)
         var started: [RunningJob] = []
         while let (definition, key) = self.takeMissing(readBy: inputs) {
             self.warning(ofJob: definition.name)("it runs again, because its output is needed and no longer exists")
@@ -137,11 +166,12 @@ extension ProgramContext {
             self.observer.log(.info, "job \(definition.name) finished in an earlier run; rename it to run it again")
             let output =
                 definition.outputDirectories.first ?? definition.footprint(stopsWhenIdle: false).outputs.first?.summary
-            return SkippedJob(summary: recorder.skip(entry, id: id, name: definition.name, output: output ?? ""))
+            return EndedJob(summary: recorder.skip(entry, id: id, name: definition.name, output: output ?? ""))
         }
         let isNewWork = batch.isFromHandler || repetition == .runForNewInput
         let proposed = isNewWork ? nil : self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" }
-        let attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
+        var attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
+        attempt?.directories = definition.directories
         let caller = ConnectorCaller(
             outputID: attempt?.entry.outputID ?? proposed,
             warn: warn,
@@ -159,17 +189,6 @@ extension ProgramContext {
             recorder.note(upstream, of: key, after: $0)
         }
     }
-}
-
-private struct SkippedJob: JobDriver {
-    let summary: JobSummary
-
-    var id: JobID { self.summary.id }
-    func run() -> JobSummary { self.summary }
-    func snapshot() -> JobSnapshot {
-        JobSnapshot(id: self.id, name: self.summary.name, state: .finished, elapsed: .zero)
-    }
-    func cancel() {}
 }
 
 private struct RecordedJob: JobDriver {

@@ -5,11 +5,22 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
+internal import Locks
 
 extension ProgramContext {
     /// Starts a job in this process or on the program's cluster, after the earlier jobs on which it depends.
-    func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
-        try self.start(definition, as: self.submission(of: definition), at: range)
+    func start(
+        _ definition: ProgramDefinition,
+        arguments: Constant? = nil,
+        at range: SourceRange
+    ) throws(EvaluationError) -> RunningJob {
+        let batch: BatchSubmission = self.submission(of: definition, arguments: arguments)
+        if let key = batch.key, batch.finished == nil { try self.checkInputs(of: definition, key: key, at: range) }
+        let job: RunningJob = try self.start(definition, as: batch, at: range)
+        if let key = batch.key {
+            self.batchRuns.withLock { $0.history.add(definition, key: key, isStale: batch.isStale) }
+        }
+        return job
     }
 
     func start(

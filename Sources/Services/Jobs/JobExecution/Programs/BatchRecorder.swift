@@ -36,13 +36,16 @@ package final class BatchRecorder: Sendable {
 
     private let options: StreamingOptions
     private let streams: [String]
+    private let bytesLimit: Int
     private let state = Mutex(State())
 
     /// The lock that orders writes, which is separate so that a checkpoint never waits for one.
     private let writing = Mutex(())
 
     /// Creates the recorder of a program with the given streams, or returns nil if the program cannot resume.
-    package init?(streams: [String], _ options: StreamingOptions) {
+    package init?(streams: [String], _ options: StreamingOptions, hasRounds: Bool = false) {
+        // Every checkpoint of a stream includes the ledger.
+        self.bytesLimit = hasRounds && streams.isEmpty ? BatchLedger.roundsBytesLimit : BatchLedger.bytesLimit
         self.streams = streams.filter { !$0.contains("/") && !["", ".", ".."].contains($0) }
         self.options = options
         let hasState = options.stateDirectory != nil || options.beginning != nil
@@ -52,6 +55,14 @@ package final class BatchRecorder: Sendable {
     package var hasStreams: Bool { !self.streams.isEmpty }
 
     package var ledger: BatchLedger { self.state.withLock { $0.ledger } }
+
+    /// Whether no further jobs are recorded.
+    package var isFull: Bool { self.state.withLock { $0.ledger.byteCount } >= self.bytesLimit }
+
+    /// Returns the short name by which the ledger refers to a canonical path.
+    package static func name(ofDirectory path: String) -> String {
+        String(CheckpointManifest.hash(path.utf8), radix: 36)
+    }
 
     private var directories: [String] {
         self.options.stateDirectory.map { root in self.streams.map { "\(root)/\($0)" } } ?? []
@@ -146,6 +157,7 @@ package final class BatchRecorder: Sendable {
             inputRecords: counts[0],
             outputRecords: counts[1],
             outputBytes: counts[2],
+            counters: entry.counters,
             elapsed: .zero
         )
     }
@@ -163,7 +175,7 @@ package final class BatchRecorder: Sendable {
     package func noteStreamed(_ keys: [String]) throws(ConnectorError) {
         var entry = BatchLedger.Entry(outputID: Self.streamedPrefix)
         entry.keys = Set(keys.map { Self.streamedPrefix + $0 }.filter { self.ledger[$0] == nil })
-        if !entry.keys.isEmpty, !self.ledger.isFull { try self.record(entry.line) }
+        if !entry.keys.isEmpty, !self.isFull { try self.record(entry.line) }
     }
 
     /// Returns whether the state from which this run resumes may include the output of a statement.
@@ -182,8 +194,8 @@ package final class BatchRecorder: Sendable {
     ) -> BatchAttempt? {
         let (ledger, prefix) = self.state.withLock { ($0.ledger, $0.outputPrefix) }
         guard let key = keys.first else { return nil }
-        guard !ledger.isFull || ledger[key] != nil else {
-            if self.hasStreams { warn("the program has too many batch jobs to record, so a restart repeats this one") }
+        guard !self.isFull || ledger[key] != nil else {
+            warn("the program has too many batch jobs to record, so a restart repeats this one")
             return nil
         }
         var entry = BatchLedger.Entry(outputID: ledger.outputID(of: key, proposing: outputID ?? "\(prefix)-\(key)"))
@@ -201,6 +213,9 @@ package struct BatchAttempt: Sendable {
 
     package var entry: BatchLedger.Entry
 
+    /// The canonical paths of the directories that the job writes.
+    package var directories: [String] = []
+
     /// The record of the earlier runs, if one of them has started to commit.
     package let earlier: BatchLedger.Entry?
     fileprivate let recorder: BatchRecorder
@@ -214,6 +229,8 @@ package struct BatchAttempt: Sendable {
     func willCommit(tickets: [String]) throws(ConnectorError) {
         var entry = self.entry
         entry.tickets = Set(tickets)
+        let number: Int = self.recorder.ledger.lastCommit + 1
+        for path in self.directories { entry.commits[BatchRecorder.name(ofDirectory: path)] = number...number }
         try self.recorder.record(entry.line)
     }
 
@@ -222,6 +239,7 @@ package struct BatchAttempt: Sendable {
         Failpoint.batchCommitted.reach()
         var entry = BatchLedger.Entry(outputID: self.entry.outputID)
         entry.counts = [summary.inputRecords, summary.outputRecords, summary.outputBytes]
+        entry.counters = summary.counters
         do { try self.recorder.record(entry.line) } catch { self.warn("the job's end was not recorded: \(error)") }
     }
 }

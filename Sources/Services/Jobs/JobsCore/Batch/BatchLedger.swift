@@ -1,3 +1,4 @@
+internal import Encodings
 internal import SimulationSwitch
 
 /// The batch jobs of a program that have started to commit or have finished, in any of its runs.
@@ -19,8 +20,14 @@ package struct BatchLedger: Sendable {
         /// The local files that the job writes for later statements.
         package var intermediates: Set<String> = []
 
+        /// The numbers of the job's first and last commit to each directory, which increase through all runs.
+        package var commits: [String: ClosedRange<Int>] = [:]
+
         /// The numbers of input records, output records and output bytes, or nil if the job has not finished.
         package var counts: [Int64]?
+
+        /// The counters of the finished job.
+        package var counters: [String: Int64] = [:]
 
         /// The ``UpstreamInput/total`` when the job last finished.
         package var upstream: Int64?
@@ -40,7 +47,13 @@ package struct BatchLedger: Sendable {
             var fields = self.keys.map { "k" + $0 }
             fields += self.tickets.map { "t" + $0 }
             fields += self.intermediates.map { "i" + $0 }
+            fields += self.commits.map { "w\($0.value.upperBound) \($0.key)" }
             if let counts { fields.append("f" + counts.map { String($0) }.joined(separator: " ")) }
+            fields += self.counters.map { name, value in
+                var field: [UInt8] = Array("c\(value) ".utf8)
+                PercentEncoding.encode(name.utf8) { field.append($0) }
+                return String(decoding: field, as: UTF8.self)
+            }
             if let upstream { fields.append("u\(upstream)") }
             fields.removeAll { field in field.utf8.contains { $0 < 0x20 } }
             return ([BatchLedger.prefix + self.outputID] + fields.sorted()).joined(separator: "\t")
@@ -49,16 +62,33 @@ package struct BatchLedger: Sendable {
 
     /// The size at which no further jobs are recorded, which is half of what the job catalog stores for outputs.
     package static let bytesLimit = JobSubmission.parameterBytesLimit / 2
+
+    /// The higher limit for a program that has no streams and calls jobs with parameters.
+    package static let roundsBytesLimit: Int = 4 * JobSubmission.parameterBytesLimit
     private static let prefix = "(batch)"
 
     package private(set) var lines: [String] = []
     private var entries: [Entry] = []
 
+    /// The number of the last commit to each directory.
+    private var commits: [String: Int] = [:]
+    package private(set) var lastCommit: Int = 0
+
     package init() {}
 
     package static func isLine(_ text: String) -> Bool { text.hasPrefix(self.prefix) }
 
-    package var isFull: Bool { self.lines.reduce(0) { $0 + $1.utf8.count + 1 } >= Self.bytesLimit }
+    package var byteCount: Int { self.lines.reduce(0) { $0 + $1.utf8.count + 1 } }
+
+    /// Returns whether another job has started to commit to a directory after the entry's job last did.
+    package func isReplaced(_ entry: Entry) -> Bool {
+        entry.commits.contains { self.commits[$0.key, default: 0] > $0.value.upperBound }
+    }
+
+    /// Returns whether any job has started to commit to the directory since the entry's job first committed.
+    package func hasWritten(_ directory: String, since entry: Entry) -> Bool {
+        entry.commits.values.contains { self.commits[directory, default: 0] >= $0.lowerBound }
+    }
 
     /// Merges a line, and ignores any other text.
     package mutating func add(_ line: String) {
@@ -74,17 +104,35 @@ package struct BatchLedger: Sendable {
         let id = String(fields[0].dropFirst(Self.prefix.count))
         let index = self.entries.firstIndex { $0.outputID == id } ?? self.entries.count
         if index == self.entries.count { self.entries.append(Entry(outputID: id)) }
+        // A job that ran again has the counters of its last run.
+        if fields.contains(where: { $0.first == "f" }) { self.entries[index].counters = [:] }
         for field in fields.dropFirst() {
             let value = String(field.dropFirst())
+            let words: [Substring] = value.split(separator: " ")
             switch field.first {
             case "k": self.entries[index].keys.insert(value)
             case "t": self.entries[index].tickets.insert(value)
             case "i": self.entries[index].intermediates.insert(value)
-            case "f": self.entries[index].counts = value.split(separator: " ").compactMap { Int64($0) }
+            case "f": self.entries[index].counts = words.compactMap { Int64($0) }
             case "u": self.entries[index].upstream = Int64(value)
+            case "c":
+                guard words.count == 2, let name = PercentEncoding.decoded(words[1].utf8, plusIsSpace: false) else {
+                    break
+                }
+                self.entries[index].counters[String(decoding: name, as: UTF8.self)] = Int64(words[0])
+            case "w":
+                guard words.count == 2, let number = UInt32(words[0]) else { break }
+                self.note(commit: Int(number), to: String(words[1]), by: index)
             default: break
             }
         }
+    }
+
+    private mutating func note(commit number: Int, to directory: String, by index: Int) {
+        let known: ClosedRange<Int> = self.entries[index].commits[directory] ?? number...number
+        self.entries[index].commits[directory] = min(known.lowerBound, number)...max(known.upperBound, number)
+        self.commits[directory] = max(self.commits[directory, default: 0], number)
+        self.lastCommit = max(self.lastCommit, number)
     }
 
     package subscript(key: String) -> Entry? {

@@ -12,6 +12,11 @@ struct JobNotes: Hashable, Sendable {
         case labels = "weir.node-labels"
         case manager = "weir.manager"
         case outputs = "weir.outputs"
+        case outputs2 = "weir.outputs.2"
+        case outputs3 = "weir.outputs.3"
+        case outputs4 = "weir.outputs.4"
+        case outputs5 = "weir.outputs.5"
+        case outputs6 = "weir.outputs.6"
         case payload = "weir.payload"
         case replaces = "weir.replaces"
         case restart = "weir.restart"
@@ -21,6 +26,9 @@ struct JobNotes: Hashable, Sendable {
         case submittedAt = "weir.submitted-at"
         case trace = "weir.traceparent"
         case workers = "weir.workers"
+
+        /// The annotations that hold a job's outputs, each of which is used when the previous one is full.
+        static let outputPages: [Name] = [.outputs, .outputs2, .outputs3, .outputs4, .outputs5, .outputs6]
     }
 
     private var texts: [Name: String] = [:]
@@ -150,15 +158,18 @@ extension JobCatalog.Job {
     ///
     /// The next run may overwrite these outputs.
     package var outputs: [String] {
-        (self.program.notes[.outputs] ?? "").split(separator: "\n").map { String($0) }
+        JobNotes.Name.outputPages.compactMap { self.program.notes[$0] }.flatMap { page in
+            page.utf8.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+        }
     }
 
     mutating func add(output: String) {
         guard !self.outputs.contains(output), !output.contains("\n") else { return }
-        let text = (self.outputs + [output]).joined(separator: "\n")
         // If an output does not fit and goes unrecorded, the next run reports that it already exists.
-        guard text.utf8.count <= JobSubmission.parameterBytesLimit else { return }
-        self.program.note(text, as: .outputs)
+        for page in JobNotes.Name.outputPages {
+            let text: String = self.program.notes[page].map { $0 + "\n" + output } ?? output
+            if text.utf8.count <= JobSubmission.parameterBytesLimit { return self.program.note(text, as: page) }
+        }
     }
 
     /// The job's restart history.
@@ -177,7 +188,9 @@ extension JobCatalog.Job {
     /// The program's parameters are the lookup key for an earlier run's data, so they must not change.
     package var withoutNodes: JobCatalog.Job {
         var job = self
-        for name in [JobNotes.Name.manager, .workers, .sites, .outputs, .restarts] { job.program.notes[name] = nil }
+        for name in [.manager, .workers, .sites, .restarts] + JobNotes.Name.outputPages {
+            job.program.notes[name] = nil
+        }
         if job.handover != nil { job.handover = nil }
         return job
     }
