@@ -206,7 +206,7 @@ bench-programs: build ## Compare FluentAI jobs with the same logic in Java (FILT
 bench-s3: build sql-tools ## Benchmark reads from an S3 server on the loopback interface (FILTER=scan selects rows)
 	$(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter '$(FILTER)'
 
-bench-queries: build sql-tools ## Benchmark everyday queries, TPC-H and TPC-DS against DuckDB (FILTER=tpch selects rows)
+bench-queries: build sql-tools ## Benchmark everyday queries, TPC-H and TPC-DS against DuckDB and Polars (FILTER=tpch selects rows)
 	$(SQL_PYTHON) scripts/bench-queries $(WEIR) --suites $(SUITES) --filter '$(FILTER)'
 
 bench-sql: build sql-tools ## Benchmark TPC-H on CSV, on one core, with little memory and on workers (FILTER=csv selects rows)
