@@ -195,7 +195,7 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
     func commit(_ parts: [SinkPart]) {}
     func abort() {}
     func namingParts(suffix: String) -> any Sink { self }
-    func partitioned(suffix: String) -> any Sink { self }
+    func partitioned(suffix: String, columns: String) -> any Sink { self }
     func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) -> [String] { [] }
     func makeEncoder() throws(QueryError) -> any TableEncoder { throw QueryError("internal", unused.message) }
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery { throw unused }

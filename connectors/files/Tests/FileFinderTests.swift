@@ -134,7 +134,7 @@ import Testing
                 withIntermediateDirectories: true
             )
         }
-        try self.directory.write("x", to: "hidden/_SUCCESS")
+        try self.directory.write("x", to: "hidden/_notes")
         let pattern = self.directory.file(name)
 
         let error = #expect(throws: ConnectorError.self) {

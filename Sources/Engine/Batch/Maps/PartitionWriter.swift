@@ -74,6 +74,8 @@ package struct PartitionWriter: ~Copyable {
 
     private mutating func completePartition() throws(EngineError) {
         let writer = try self.openWriter()
+        // One header is enough for an empty result.
+        if self.partition == 0 { self.formatter.addMissingHeader() }
         try self.formatter.flush(to: writer)
         do {
             self.parts.append(try writer.finish())

@@ -173,6 +173,25 @@ struct CSVFormatter {
         guard names.count == count else { throw self.reject(keyCount: keyCount, value, columnCount: names.count) }
         self.columnCount = count
         self.keyCount = keyCount
+        self.append(header: names, to: &buffer)
+    }
+
+    /// Writes the header of a part that has no rows, if the program determines the columns.
+    mutating func endPart(in buffer: inout ByteBuffer) {
+        guard self.dialect.hasHeader, !self.dialect.isPrinted, self.columnCount == nil else { return }
+        if let names = self.dialect.names { return self.append(header: names, to: &buffer) }
+        // Any other single value could be a list or a map, which has several columns.
+        guard let emitted = self.dialect.emittedNames, let values = emitted.values,
+            values.count > 1 || Self.numericAggregates.contains(values.first ?? "")
+        else { return }
+        (self.spreadsKey, self.fieldNames) = (emitted.keyParts?.isEmpty == false, [])
+        let keyCount: Int = max(emitted.keyParts?.count ?? 1, 1)
+        self.append(header: self.names(keyCount + values.count, keyCount: keyCount), to: &buffer)
+    }
+
+    private static let numericAggregates: [String] = ["total", "count", "count-distinct", "mean"]
+
+    private func append(header names: [String], to buffer: inout ByteBuffer) {
         for (index, name) in names.enumerated() {
             if index > 0 { buffer.append(self.separator) }
             var text = ByteBuffer()

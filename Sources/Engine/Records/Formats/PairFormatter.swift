@@ -1,6 +1,6 @@
 package import ConnectorKit
 internal import FluentSyntax
-internal import JobPlan
+package import JobPlan
 
 /// A formatter that writes pairs as the lines of an output.
 ///
@@ -39,6 +39,16 @@ package struct PairFormatter: ~Copyable {
 
     /// Starts a new output part.
     mutating func beginPart() { self.csv.beginPart() }
+
+    /// Appends the CSV header if the current part has no records and its columns are known.
+    mutating func addMissingHeader() { self.csv.endPart(in: &self.buffer) }
+
+    /// Returns the content of an output part without records.
+    package static func emptyPart(in format: RecordFormat) -> [UInt8] {
+        var formatter = PairFormatter(format: format)
+        formatter.addMissingHeader()
+        return formatter.buffer.bytes.array
+    }
 
     package var content: SinkContent {
         switch self.format {

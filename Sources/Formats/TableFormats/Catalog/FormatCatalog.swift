@@ -68,6 +68,10 @@ package struct FormatCatalog: TableResolver, Sendable {
             return try connector.open(call, as: schema)
         }
         var (format, input, options) = try self.input(of: reference, formatName: self.formatName(of: reference))
+        if reference.isOfFiles, try input.splits().isEmpty {
+            let table = try self.emptyResult(reference, summary: input.summary, fileName: options.fileNameColumn)
+            return (table, table.description)
+        }
         if format.content == .csv, try CopyText.isDetected(in: input, of: reference, options) {
             options.formatName = CopyText.name
         }
@@ -94,6 +98,10 @@ package struct FormatCatalog: TableResolver, Sendable {
         var reader = MessageReader(description)
         let (formatName, folders) = try reader.described { reader throws(MessageError) in
             (try reader.readText(), try reader.readArray(Field.init(from:)))
+        }
+        // The description of an empty result lists all of its columns in place of the folders.
+        if formatName == EmptyResult.formatName {
+            return EmptyResult(folders, summary: try self.source(of: reference).summary)
         }
         let (format, input, options) = try self.input(of: reference, formatName: formatName)
         let stored = try format.reopen(input, options: options, from: &reader)

@@ -85,7 +85,7 @@ extension FormatCatalog {
         let sink: any Sink
         if reference.isOfFiles {
             let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
-            sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix)
+            sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix, partitioning)
             self.warnOfOtherColumns(
                 partitioning?.stored.map { fields[$0] } ?? fields,
                 in: reference,
@@ -153,7 +153,8 @@ extension FormatCatalog {
     private func fileSink(
         _ reference: TableReference,
         options: FormatOptions,
-        partSuffix: String?
+        partSuffix: String?,
+        _ partitioning: Partitioning?
     ) throws(QueryError) -> any Sink {
         guard reference.paths.count == 1, let path = reference.paths.first, !path.contains("*") else {
             let message =
@@ -187,8 +188,8 @@ extension FormatCatalog {
             throw QueryError("unsupported", "cannot write '\(path)': the connector does not support file formats")
         }
         guard let partSuffix else { return files.singleFile }
-        return options.texts("partition_by") == nil
-            ? files.namingParts(suffix: partSuffix) : files.partitioned(suffix: partSuffix)
+        guard let partitioning else { return files.namingParts(suffix: partSuffix) }
+        return files.partitioned(suffix: partSuffix, columns: partitioning.encodedColumns)
     }
 }
 

@@ -46,6 +46,9 @@ package struct Partitioning: Sendable {
         self.makeFileEncoder = try encoders(self.stored.map { fields[$0] })
     }
 
+    /// The columns in the order in which a reader finds them, for a result that has no files.
+    var encodedColumns: String { EmptyResult.encode((self.stored + self.keys).map { self.fields[$0] }) }
+
     /// Creates the encoder for one part of a partitioned sink.
     package func makeEncoder(_ context: OperatorContext) -> any TableEncoder { PartitionedEncoder(self, context) }
 

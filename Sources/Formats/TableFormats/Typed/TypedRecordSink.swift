@@ -25,7 +25,9 @@ struct TypedRecordSink: ForwardingSink {
         let partitioning = try names.map { names throws(QueryError) in
             try Partitioning(by: names, fields: parts.fields, encoders: parts.encoders)
         }
-        self.base = names == nil ? files.namingParts(suffix: parts.suffix) : files.partitioned(suffix: parts.suffix)
+        self.base =
+            partitioning.map { files.partitioned(suffix: parts.suffix, columns: $0.encodedColumns) }
+            ?? files.namingParts(suffix: parts.suffix)
         self.fields = parts.fields
         self.schema = parts.schema
         self.makeEncoder = { sink throws(QueryError) in

@@ -37,7 +37,9 @@ package protocol FileSink: Sink, CapableSink {
 
     /// Returns a sink like ``namingParts(suffix:)`` whose writers accept ``FolderFrame``s and divide each part among
     /// folders such as `day=2024-03-05`.
-    func partitioned(suffix: String) -> any Sink
+    ///
+    /// A result without rows has no files, so the sink may store `columns` in `_SUCCESS`. It needs no escapes in JSON.
+    func partitioned(suffix: String, columns: String) -> any Sink
 }
 
 extension FileSink {

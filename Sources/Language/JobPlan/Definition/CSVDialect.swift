@@ -54,6 +54,9 @@ package struct CSVDialect: Hashable, Sendable {
     /// The column names derived from the program's `emit` call.
     package var emittedNames: EmittedNames?
 
+    /// Whether all output parts are printed one after another, so that a part without records needs no header.
+    package var isPrinted = false
+
     package static let standardSeparator = UInt8(ascii: ",")
 
     /// The highest column number allowed in a positional name such as `column5`.

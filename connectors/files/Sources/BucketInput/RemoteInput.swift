@@ -41,6 +41,7 @@ final class RemoteInput: Sendable {
             var hasFolders = false
             let objects = try self.objects(of: url, head: head, hasFolders: &hasFolders, noting: note)
             if objects.isEmpty {
+                if self.isEmptyResult(url) { continue }
                 let advice = ", only folders; use '\(name)/*' for the files in them, or set :recursive true"
                 try unmatched("no file matches '\(name)'" + (hasFolders ? advice : "; check the path"))
             } else if hasFolders, self.isRecursive == nil {
@@ -60,6 +61,14 @@ final class RemoteInput: Sendable {
         }
         self.versions.withLock { for file in files { $0[Array(file.path.utf8)] = file.version } }
         return files.sorted { $0.path < $1.path }
+    }
+
+    /// Returns whether a pattern is in the output of a job that has committed no files.
+    private func isEmptyResult(_ url: ObjectURL) -> Bool {
+        guard !url.isWeb, let store = try? self.stores.store(for: url) else { return false }
+        let prefix = KeyPattern(url.key, isRecursive: nil).prefix
+        let folder = prefix == url.key ? url.folderPrefix : BucketName.split(prefix).folder
+        return (try? store.manifest(of: folder))?.manifest?.files.isEmpty == true
     }
 
     private static func namesObject(_ url: ObjectURL) -> Bool {

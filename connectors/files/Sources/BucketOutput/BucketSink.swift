@@ -34,7 +34,7 @@ final class BucketSink: FileSink {
     var singleFile: any Sink { SingleObjectSink(self.folder, options: self.options) }
 
     func namingParts(suffix: String) -> any Sink { self.variant(suffix, isPartitioned: false) }
-    func partitioned(suffix: String) -> any Sink { self.variant(suffix, isPartitioned: true) }
+    func partitioned(suffix: String, columns: String) -> any Sink { self.variant(suffix, isPartitioned: true) }
 
     private func variant(_ suffix: String, isPartitioned: Bool) -> any Sink {
         var options = self.options

@@ -66,7 +66,7 @@ struct FileFinder {
 
     /// Returns the files that match the given patterns, sorted by path and without duplicates.
     ///
-    /// Throws if a pattern matches nothing or a path cannot be read.
+    /// Throws if a pattern matches nothing outside the empty result of a job, or if a path cannot be read.
     static func files(of patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
         try self.find(patterns, isRecursive: isRecursive).files
     }
@@ -175,7 +175,9 @@ struct FileFinder {
             try self.expand(pattern.components[...], below: pattern.isAbsolute ? "/" : "", depth: 0)
         }
         // The explanation lists a directory, which a repeated search must avoid.
-        return self.foundCount == 0 && !self.isFollowing ? self.nothingFound(text) : nil
+        guard self.foundCount == 0, !self.isFollowing else { return nil }
+        let roots = [text, GlobPattern(text).literalPrefix]
+        return roots.contains(where: IncompleteOutput.isEmptyResult) ? nil : self.nothingFound(text)
     }
 
     private mutating func noteAliases() {

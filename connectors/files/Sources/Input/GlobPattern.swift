@@ -29,6 +29,16 @@ struct GlobPattern: Hashable, Sendable {
 
     var isAbsolute: Bool { self.text.hasPrefix("/") }
 
+    /// The path that precedes the first component with a wildcard.
+    var literalPrefix: String {
+        var path = self.isAbsolute ? "/" : ""
+        for component in self.components {
+            guard case .literal(let name) = component else { break }
+            path = FileFinder.join(path, name)
+        }
+        return path.isEmpty ? "." : path
+    }
+
     init(_ text: String) {
         self.text = text
         self.components = text.split(separator: "/").filter { $0 != "." }.map(Self.component)

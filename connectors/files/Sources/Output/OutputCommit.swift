@@ -65,7 +65,7 @@ struct OutputCommit {
     /// Writes `_SUCCESS` atomically.
     func markComplete(_ stageName: String, _ files: [File]) throws(ConnectorError) {
         let draft = self.directory.file("\(stageName)/\(OutputDirectory.successName)")
-        try self.write(Self.summaryText(stageName, files), to: draft)
+        try self.write(self.summaryText(stageName, files), to: draft)
         try self.directory.move(draft, to: self.directory.file(OutputDirectory.successName))
         try self.synchronize()
     }
@@ -154,10 +154,12 @@ struct OutputCommit {
     /// Returns the content of the `_SUCCESS` file.
     ///
     /// It starts with the run's name, which the job manager uses to identify the file.
-    private static func summaryText(_ stageName: String, _ files: [File]) -> String {
+    private func summaryText(_ stageName: String, _ files: [File]) -> String {
         let list = files.map { #"{"name":"\#($0.name)","bytes":\#($0.bytes)}"# }.joined(separator: ",")
         let bytes = files.reduce(0) { $0 + $1.bytes }
-        return #"{"run":"\#(stageName)","parts":\#(files.count),"bytes":\#(bytes),"files":[\#(list)]}"# + "\n"
+        let columns = files.isEmpty ? self.options.columns.map { #","columns":"\#($0)""# } ?? "" : ""
+        return #"{"run":"\#(stageName)","parts":\#(files.count),"bytes":\#(bytes),"files":[\#(list)]\#(columns)}"#
+            + "\n"
     }
 
     /// Writes a small file atomically.

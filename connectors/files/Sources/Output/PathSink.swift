@@ -16,6 +16,9 @@ struct PathSinkOptions: Sendable {
     /// Whether each part is divided among folders such as `day=2024-03-05`.
     var isPartitioned = false
 
+    /// The columns of partitioned output, which `_SUCCESS` stores if there is no file to read them from.
+    var columns: String?
+
     /// Whether each file is synced to disk before the output is complete, so that it survives a power failure.
     ///
     /// This is not needed to survive a killed process.

@@ -153,9 +153,9 @@ extension PathSink: FileSink {
         return PathSink(path: self.path, options: options)
     }
 
-    package func partitioned(suffix: String) -> any Sink {
+    package func partitioned(suffix: String, columns: String) -> any Sink {
         var options = self.options
-        (options.partSuffix, options.isPartitioned) = (suffix, true)
+        (options.partSuffix, options.isPartitioned, options.columns) = (suffix, true, columns)
         return PathSink(path: self.path, options: options)
     }
 }

@@ -62,7 +62,11 @@ package struct PlannedDataflow {
             }
             let content = root.format.map { RecordLineWriter(format: $0, limits: limits).content } ?? .json
             return .sink(sink, content: content) { [format = root.format, name = root.call.layoutName] _ in
-                RecordEncoder(format.map { RecordLineWriter(format: $0, limits: limits, sink: name) }, source: program)
+                RecordEncoder(
+                    format.map { RecordLineWriter(format: $0, limits: limits, sink: name) },
+                    source: program,
+                    emptyPart: format.map { PairFormatter.emptyPart(in: $0) } ?? []
+                )
             }
         }
         let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.traits.contains(.console)) }

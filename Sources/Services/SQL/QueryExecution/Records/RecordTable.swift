@@ -234,7 +234,11 @@ final class RecordEncoder: TableEncoder {
     private let source: SourceFile
     private var padding: RecordPadding?
 
-    init(_ writer: RecordLineWriter?, source: SourceFile) {
+    /// The content of the part until it has a record.
+    private var emptyPart: [UInt8]
+
+    init(_ writer: RecordLineWriter?, source: SourceFile, emptyPart: [UInt8] = []) {
+        self.emptyPart = emptyPart
         self.writer = writer
         self.source = source
     }
@@ -242,6 +246,7 @@ final class RecordEncoder: TableEncoder {
     func encode(_ batch: ColumnBatch, to output: (Columns.Bytes) throws(QueryError) -> Void) throws(QueryError) {
         defer { withExtendedLifetime(batch) {} }
         let texts = batch.columns[0].texts
+        if batch.count > 0 { self.emptyPart = [] }
         guard let writer = self.writer else {
             for row in 0..<batch.count { try output(texts.bytes(at: row)) }
             return
@@ -259,5 +264,10 @@ final class RecordEncoder: TableEncoder {
         writer.removeAll()
     }
 
-    func finish(to output: (Columns.Bytes) throws(QueryError) -> Void) {}
+    func finish(to output: (Columns.Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        guard !self.emptyPart.isEmpty else { return }
+        let content = Buffer(copying: self.emptyPart)
+        defer { extendLifetime(content) }
+        try output(content.bytes)
+    }
 }

@@ -31,6 +31,14 @@ enum IncompleteOutput {
         return warnings
     }
 
+    /// Returns whether a directory is the complete output of a job that has written no files.
+    static func isEmptyResult(_ directory: String) -> Bool {
+        guard let summary = self.summary(of: directory), self.partCount(in: summary) ?? 0 == 0,
+            let names = try? OutputDirectory(path: directory).names()
+        else { return false }
+        return names.contains(OutputDirectory.successName) && names.allSatisfy { GlobPattern.isHidden($0) }
+    }
+
     private static func warning(about path: String, isOfStream: Bool) -> String? {
         guard let summary = self.summary(of: path) else {
             // A stream may never end, so waiting for it is no remedy.
