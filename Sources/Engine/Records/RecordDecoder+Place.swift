@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import FluentSyntax
 internal import JobPlan
 
 /// The record fields that are derived from a split's file path.
@@ -69,5 +70,22 @@ struct PlaceFields: ~Copyable {
             count += 2
         }
         return Value(.map, of: elements.slice(0, count))
+    }
+}
+
+extension Constant {
+    /// Returns the value of a simple constant such as a number or string, or nil for any other constant.
+    func simpleValue(in arena: inout Arena) -> Value? {
+        switch self {
+        case .nil: .nil
+        case .boolean(let value): Value(value)
+        case .integer(let value): Value(value)
+        case .longInteger(let digits): arena.makeText(.longInteger, utf8: digits)
+        case .float(let value): Value(value)
+        case .string(let bytes): arena.makeText(.string, utf8: String(decoding: bytes, as: UTF8.self))
+        case .symbol(let text): arena.makeText(.symbol, utf8: text)
+        case .keyword(let text): arena.makeText(.keyword, utf8: text)
+        case .regex, .list, .map, .set, .builtin, .function, .connector: nil
+        }
     }
 }

@@ -17,6 +17,7 @@ struct RecordDecoder: ~Copyable {
     private var blockPosition: Int64 = 0
     private var resource = ""
     private var isAfterLastBlock = false
+    private var delimiter: RecordDelimiter?
 
     /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
@@ -156,6 +157,7 @@ struct RecordDecoder: ~Copyable {
             }
         }
         self.blockPosition = block.position
+        self.delimiter = block.delimiter
         self.resource = split.resource
         self.isAfterLastBlock = false
     }
@@ -203,9 +205,7 @@ struct RecordDecoder: ~Copyable {
             if self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
         case .bytes, .stored:
             guard self.position < self.count else { return false }
-            self.recordOffset = 0
-            self.rawBytes = unsafe Bytes(start: self.base, count: self.count)
-            self.position = self.count
+            self.cutDelimited()
             self.record = Value(.string, text: self.rawBytes)
         }
         return true
@@ -434,6 +434,15 @@ struct RecordDecoder: ~Copyable {
         self.takeLine(length)
     }
 
+    /// Takes the bytes before the next delimiter, or the rest of the block if there is none.
+    @inline(never)
+    private mutating func cutDelimited() {
+        let end = unsafe self.delimiter?.first(in: self.base, from: self.position, to: self.count) ?? self.count
+        self.recordOffset = self.delimiter == nil ? 0 : self.blockPosition + Int64(self.position)
+        self.rawBytes = self.rest.slice(0, end - self.position)
+        self.position = min(end + (self.delimiter?.count ?? 0), self.count)
+    }
+
     @inline(__always)
     var rest: Bytes { unsafe Bytes(start: self.base + self.position, count: self.count &- self.position) }
 
@@ -478,22 +487,5 @@ struct RecordDecoder: ~Copyable {
         self.position &+= length &+ 1
         if length > 0, unsafe start[length &- 1] == UInt8(ascii: "\r"), self.position <= self.count { length &-= 1 }
         self.rawBytes = unsafe Bytes(start: start, count: length)
-    }
-}
-
-extension Constant {
-    /// Returns the value of a simple constant such as a number or string, or nil for any other constant.
-    func simpleValue(in arena: inout Arena) -> Value? {
-        switch self {
-        case .nil: .nil
-        case .boolean(let value): Value(value)
-        case .integer(let value): Value(value)
-        case .longInteger(let digits): arena.makeText(.longInteger, utf8: digits)
-        case .float(let value): Value(value)
-        case .string(let bytes): arena.makeText(.string, utf8: String(decoding: bytes, as: UTF8.self))
-        case .symbol(let text): arena.makeText(.symbol, utf8: text)
-        case .keyword(let text): arena.makeText(.keyword, utf8: text)
-        case .regex, .list, .map, .set, .builtin, .function, .connector: nil
-        }
     }
 }

@@ -86,6 +86,7 @@ public struct FilesConnector: ConnectorFactory {
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean), OptionDeclaration("rotates", follow),
                 OptionDeclaration("per-node", .boolean), OptionDeclaration("allow-partial", .boolean),
+                OptionDeclaration("delimiter", .text("a string such as \"\\n\\n\"")),
             ]
         )
     }
@@ -156,6 +157,7 @@ public struct FilesConnector: ConnectorFactory {
             encoding: encoding,
             readsFolders: call.boolean("folders") ?? false,
             ends: ends,
+            delimiter: try Self.delimiter(of: call),
             remote: try self.remoteInput(of: call),
             nodes: patterns.isEmpty ? nil : self.cluster.map { ($0, selection) }
         )
@@ -194,6 +196,20 @@ public struct FilesConnector: ConnectorFactory {
         )
         if let cluster { source.join(cluster, settings) }
         return source
+    }
+
+    private static func delimiter(of call: ConnectorSettings) throws(ConnectorError) -> RecordDelimiter? {
+        guard let text = call.text("delimiter") else { return nil }
+        guard call.options["format"] ?? .nil == .nil || call.text("format") == "text" else {
+            throw call.error(":delimiter applies only with :format 'text; remove one of the options")
+        }
+        guard call.boolean("follow") != true else {
+            throw call.error("files with :delimiter cannot be followed; remove :follow to read the files that exist")
+        }
+        guard let delimiter = RecordDelimiter(text) else {
+            throw call.error(":delimiter must have 1 to \(RecordDelimiter.bytesLimit) bytes; use a shorter one")
+        }
+        return delimiter
     }
 
     /// Returns the rule for finding record boundaries in input that arrives incrementally.

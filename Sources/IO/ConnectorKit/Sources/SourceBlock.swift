@@ -43,6 +43,9 @@ public final class SourceBlock {
     /// The line length limit that was exceeded, or nil unless the block holds a truncated line.
     package var exceededLimit: Int?
 
+    /// The delimiter that ends each record, if the reader has divided a resource of ``Framing/whole(lengthLimit:)``.
+    package var delimiter: RecordDelimiter?
+
     /// The number of bytes kept from the start of an oversized line, for error messages and dead letters.
     package static let oversizedExcerptBytes = 1_024
 
@@ -65,6 +68,7 @@ public final class SourceBlock {
     public func reset() {
         self.count = 0
         self.exceededLimit = nil
+        self.delimiter = nil
         guard self.capacity / Self.keptGrowth > self.capacityInitial else { return }
         unsafe self.base.deallocate()
         self.capacity = self.capacityInitial

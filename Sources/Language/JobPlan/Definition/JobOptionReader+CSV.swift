@@ -106,3 +106,24 @@ extension JobOptionReader {
         )
     }
 }
+
+extension JobOptionReader {
+    /// Returns the format in which the engine decodes a source that may have the option `:delimiter`.
+    ///
+    /// Delimited records may contain newlines, so they must bypass the kernels and rewrites for lines of text.
+    mutating func delimited(_ format: RecordFormat, of source: ConnectorCall) -> RecordFormat {
+        guard source.hasDelimiter else { return format }
+        if case .csv = format {
+            let help = "to separate the fields of CSV, write :separator instead"
+            self.refuse("delimiter", of: source, "applies only with :format 'text", help: help)
+        } else if format != .text, format != .bytes {
+            let help = "write :format 'text, and parse each record in the program"
+            self.refuse("delimiter", of: source, "applies only with :format 'text", help: help)
+        }
+        return .bytes
+    }
+}
+
+extension ConnectorCall {
+    var hasDelimiter: Bool { self.name == "distributed-files" && (self.option("delimiter") ?? .nil) != .nil }
+}

@@ -6,7 +6,8 @@ extension JobOptionReader {
     ///
     /// A topic delivers a message of text or bytes as a JSON string.
     mutating func batchSource(_ call: ConnectorCall, _ format: RecordFormat) -> (ConnectorCall, RecordFormat) {
-        guard call.hasMessages else { return (call, format) }
+        guard call.hasMessages else { return (call, self.delimited(format, of: call)) }
+        if call.hasTombstones { self.refuseInBatch("tombstones", of: call) }
         if case .csv(let dialect) = format, dialect.hasHeader || dialect.types == .inferred {
             let help = "read the topic with a stream or with SQL"
             let option = dialect.hasHeader ? "header" : "types 'infer"
@@ -18,8 +19,13 @@ extension JobOptionReader {
     /// Returns the call and the record format with which a batch job writes to a sink.
     ///
     /// The settings of a connector do not distinguish keywords from strings, so each header starts with `:` or `=`.
-    func batchSink(_ call: ConnectorCall, _ format: RecordFormat) -> (ConnectorCall, RecordFormat) {
+    mutating func batchSink(_ call: ConnectorCall, _ format: RecordFormat) -> (ConnectorCall, RecordFormat) {
+        if case .csv(var dialect) = format, dialect.hasHeader, call.traits.contains(.console) {
+            dialect.isPrinted = true
+            return (call, .csv(dialect))
+        }
         guard call.hasMessages else { return (call, format) }
+        if let option = MessageOptions(call, isRekeyed: true).streamOption { self.refuseInBatch(option, of: call) }
         guard case .map(let entries)? = call.option("headers") else { return (call, .stored) }
         let marked = entries.map { entry in
             let mark = if case .keyword = entry.value { ":" } else { "=" }
@@ -27,6 +33,11 @@ extension JobOptionReader {
             return ConstantEntry(entry.key, .string(Array(text.utf8)))
         }
         return (call.replacing("headers", .map(marked)), .stored)
+    }
+
+    private mutating func refuseInBatch(_ option: String, of call: ConnectorCall) {
+        let problem = "\(call.option(option)?.sourceText ?? "") is not supported in a batch job"
+        self.refuse(option, of: call, problem, help: "run a stream with --until-idle, or use SQL")
     }
 }
 

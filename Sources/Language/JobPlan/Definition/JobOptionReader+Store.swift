@@ -32,7 +32,7 @@ extension JobOptionReader {
     /// Sources in the transactional store deliver values, which the planner treats as JSON records.
     mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
         guard !source.isStoreSource else { return .json }
-        let format = self.format(of: source, fallback: fallback, standard: .json)
+        let format = self.format(of: source, fallback: fallback, standard: source.hasDelimiter ? .text : .json)
         if !source.traits.isDisjoint(with: [.unbounded, .messages]), case .csv(let dialect) = format,
             dialect.types == .inferred
         {
@@ -41,7 +41,8 @@ extension JobOptionReader {
                 "cannot be inferred from a topic or a file read with :follow, because its records arrive one at a time"
             self.refuse("types", of: source, reason, help: "specify the types, as in :types {\(example) 'float}")
         }
-        return format
+        // The planner assumes that a record of text is a string, but a tombstone is nil. Messages decode alike in both.
+        return source.hasTombstones && format == .text ? .bytes : self.delimited(format, of: source)
     }
 }
 

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The options that determine the key and headers of a sink's messages: `:keep-key`, `:keep-headers` and `:headers`.
+/// The options that determine the keys, headers, partitions and tombstones of a sink's messages.
 package struct MessageOptions: Sendable {
     package enum HeaderValue: Sendable {
         case text([UInt8])
@@ -21,6 +21,15 @@ package struct MessageOptions: Sendable {
     package var keptHeaders = KeptHeaders.nothing
     package var headers: [(name: [UInt8], value: HeaderValue)] = []
 
+    /// Whether a nil record is written as a message without a value, also in a format that can represent nil.
+    package var writesTombstones = false
+
+    /// The field of a record that holds the number of its partition.
+    package var partitionField: [UInt8]?
+
+    /// The size of a key that is written as a big-endian integer.
+    package var integerKeyBytes: Int?
+
     package init() {}
 
     /// Reads the options of a sink.
@@ -29,6 +38,9 @@ package struct MessageOptions: Sendable {
     init(_ sink: ConnectorCall?, isRekeyed: Bool) {
         guard let sink, sink.hasMessages else { return }
         self.keepsKey = if case .boolean(let keeps)? = sink.option("keep-key") { keeps } else { !isRekeyed }
+        self.writesTombstones = sink.hasTombstones
+        self.partitionField = sink.option("partition-by")?.optionText.map { Array($0.utf8) }
+        self.integerKeyBytes = ["int32": 4, "int64": 8][sink.option("key-format")?.optionText ?? ""]
         switch sink.option("keep-headers") {
         case .boolean(true)?: self.keptHeaders = .all
         case .list(let names)?: self.keptHeaders = .named(names.compactMap(\.optionText).map { Array($0.utf8) })
@@ -44,10 +56,19 @@ package struct MessageOptions: Sendable {
 
     /// Whether the key or headers of the source message are needed.
     package var usesSource: Bool { self.keepsKey || self.keptHeaders != .nothing }
+
+    /// The first option that is set among those that only the results of a stream support.
+    var streamOption: String? {
+        if self.writesTombstones { return "tombstones" }
+        if self.partitionField != nil { return "partition-by" }
+        return self.integerKeyBytes == nil ? nil : "key-format"
+    }
 }
 
 extension ConnectorCall {
     package var hasMessages: Bool { self.traits.contains(.messages) }
+
+    var hasTombstones: Bool { self.hasMessages && self.option("tombstones") == .boolean(true) }
 }
 
 extension StreamDefinition {
@@ -85,6 +106,10 @@ extension JobOptionReader {
         if case .deadLetter(let sink) = stream.settings.onError { others.append(sink) }
         for case let sink? in others {
             let options = MessageOptions(sink, isRekeyed: true)
+            if let option = options.streamOption {
+                let message = "only the output and the side outputs of a stream take this :\(option)"
+                self.reportMessageOption(message, help: "remove the option from this sink", at: sink)
+            }
             guard options.usesSource || !options.headers.isEmpty else { continue }
             self.reportMessageOption(
                 "only the output and the side outputs of a stream take :keep-key, :keep-headers and :headers",

@@ -21,6 +21,9 @@ public struct FilesSource: Source {
     /// `ends` determines how a stream finds record boundaries in a pipe.
     var readsPipes = false
     var ends = RecordEnds.lines
+
+    /// The delimiter that divides each file, which the engine requests as a whole, into records.
+    var delimiter: RecordDelimiter?
     var remote: RemoteInput?
 
     /// The cluster on whose nodes the local patterns are matched.
@@ -40,6 +43,15 @@ public struct FilesSource: Source {
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
         precondition(targetBytes > 0, "the target size of a split must be at least one byte")
+        var framing = framing
+        if self.delimiter != nil {
+            guard case .whole(let limit) = framing else {
+                let message = "cannot read '\(self.summary)': :delimiter applies only to the text input of a job"
+                throw ConnectorError(.user, retry: .never, message + "; remove the option")
+            }
+            // Such files can be divided wherever files of lines can.
+            framing = .lines(lengthLimit: limit)
+        }
         guard let (cluster, selection) = self.nodes else { return try self.list(framing, targetBytes, noting: note) }
         // The other nodes do not know the encoding, and a converted file cannot be divided.
         let size: Int64 = self.encoding?.isPlain == false ? .max : targetBytes
@@ -114,7 +126,7 @@ public struct FilesSource: Source {
         if isCut, let encoding = self.encoding, !encoding.isPlain {
             return EmptyReader(bytes: split.weightBytes)
         }
-        let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding)
+        let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding, delimiter: self.delimiter)
         if self.isPipe(split) { return try NamedPipe.makeReader(opening) }
         if self.remote != nil { ReadAhead.current?.fillRecords(from: split.resource, of: self) }
         return try opening.makeReader(self.open(split.resource, upTo: split.end))

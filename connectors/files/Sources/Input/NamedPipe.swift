@@ -97,7 +97,8 @@ extension FilesSource {
     }
 
     package var pipeStream: (any StreamSource)? {
-        guard self.readsPipes, self.remote == nil, self.patterns.count == 1, NamedPipe.exists(at: self.patterns[0])
+        guard self.readsPipes, self.delimiter == nil, self.remote == nil, self.patterns.count == 1,
+            NamedPipe.exists(at: self.patterns[0])
         else { return nil }
         return NamedPipeStream(path: self.patterns[0], encoding: self.encoding, ends: self.ends)
     }

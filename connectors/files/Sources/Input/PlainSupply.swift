@@ -53,6 +53,9 @@ struct PlainSupply: ByteSupply, ~Copyable {
         return false
     }
 
+    /// Reads the bytes before the split too, without reporting them as consumed.
+    mutating func moveBack(by count: Int) { self.position = max(self.position - Int64(count), 0) }
+
     /// Counts the zero bytes immediately before the current position, up to ``ZeroHole/minimum``.
     mutating func countPrecedingZeros() throws(ConnectorError) -> Int {
         let start = self.position

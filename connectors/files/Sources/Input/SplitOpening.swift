@@ -8,11 +8,12 @@ struct SplitOpening {
 
     /// The encoding that the program specifies, or nil if it specifies none.
     let encoding: TextEncoding?
+    var delimiter: RecordDelimiter?
 
     private var path: String { self.split.resource }
 
     /// Whether each whole file is one record, which is delivered unchanged.
-    private var isOfBytes: Bool { if case .whole = self.framing { true } else { false } }
+    private var isOfBytes: Bool { if case .whole = self.framing { self.delimiter == nil } else { false } }
 
     func makeReader(_ file: consuming OpenFile) throws(ConnectorError) -> any SourceReader {
         let status: FileStatus
@@ -94,6 +95,9 @@ struct SplitOpening {
     private func reader<Supply: ByteSupply & ~Copyable>(
         _ supply: consuming Supply
     ) throws(ConnectorError) -> any SourceReader {
+        if let delimiter, case .whole(let limit) = self.framing {
+            return DelimitedReader(supply, of: self.split, end: .max, delimiter: delimiter, limit: limit)
+        }
         var supply = supply
         try supply.skip(to: self.split.start - Int64(ZeroHole.minimum), of: self.path)
         let zeros = try supply.countZeros(before: self.split.start)
@@ -133,6 +137,11 @@ struct SplitOpening {
         let (start, end) = (self.split.start, self.split.end ?? status.size)
         if end - start > 1 << 20 { file.adviseSequential(from: start, count: end - start) }
         var supply = PlainSupply(file, status: status, start: start, end: end)
+        if let delimiter, case .whole(let limit) = self.framing {
+            // The reader must see every delimiter that overlaps one which ends at the start of the split.
+            supply.moveBack(by: 2 * delimiter.count)
+            return DelimitedReader(supply, of: self.split, end: end, delimiter: delimiter, limit: limit)
+        }
         guard case .lines = self.framing else {
             let zeros = try supply.countPrecedingZeros()
             return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)

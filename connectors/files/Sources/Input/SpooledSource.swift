@@ -103,6 +103,11 @@ extension FilesSource {
     package func spooled() throws(ConnectorError) -> any Source {
         guard self.remote == nil, self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path)
         else { return self }
+        guard self.delimiter == nil else {
+            let message =
+                "cannot read the pipe '\(path)' with :delimiter in this job; write its content to a file first"
+            throw ConnectorError(.user, retry: .never, message)
+        }
         let spool = try Spool.of(path) { () throws(ConnectorError) in try NamedPipe.openAndWait(path) }
         return SpooledSource(spool: spool, encoding: self.encoding)
     }
