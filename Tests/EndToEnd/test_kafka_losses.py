@@ -33,7 +33,7 @@ class KafkaLosses(topic_streams.WithTopics):
             for workers in [], WORKERS:
                 with self.subTest(text, options=options + workers):
                     log = self.log(text, *options, *workers)
-                    self.assertEqual(log.count("tombstones"), 1, log)
+                    self.assertEqual(log.count("(messages without a value)"), 1, log)
 
     def test_a_table_with_a_primary_key_applies_tombstones_without_a_warning(self):
         self.given_deletions()

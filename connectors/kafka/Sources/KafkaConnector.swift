@@ -20,7 +20,7 @@ public struct KafkaConnector: ConnectorFactory {
     package init(defaults: [String: String], formats: [any MessageFormat], isReadOnly: Bool = false) {
         let added = Set(formats.flatMap(\.names)).subtracting(OptionDeclaration.formats).sorted()
         let names = OptionDeclaration.formats + ["raw"] + added
-        let keyFormat = OptionDeclaration("key-format", .word(["raw", "json"] + added))
+        let keyFormat = OptionDeclaration("key-format", .word(["raw", "json", "int32", "int64"] + added))
         let options = KafkaConfiguration.options + formats.declaredOptions + (formats.isEmpty ? [] : [keyFormat])
         let values = formats.isEmpty ? [] : OptionDeclaration.typedValues + OptionDeclaration.binaryValues
         let read = OptionDeclaration.readFormat(names, ofMessages: true) + options + values
@@ -56,7 +56,7 @@ public struct KafkaConnector: ConnectorFactory {
                     role == .batchSource ? StartPosition.endRule : .refused(StartPosition.endRefusal)
                 ),
                 StartPosition.option, OptionDeclaration("group", .text("the name of a consumer group")),
-                OptionDeclaration("pattern", .boolean),
+                OptionDeclaration("pattern", .boolean), OptionDeclaration("tombstones", .boolean),
             ],
             needs: [KafkaConfiguration.brokersNeed, StartPosition.groupNeed],
             givesTime: true
@@ -81,6 +81,8 @@ public struct KafkaConnector: ConnectorFactory {
             },
             options: options + own + [
                 OptionDeclaration("exactly-once", .boolean), OptionDeclaration("keep-key", .boolean),
+                OptionDeclaration("partition-by", .text("a field such as :partition")),
+                OptionDeclaration("tombstones", .boolean),
                 OptionDeclaration(
                     "headers",
                     .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)
@@ -122,6 +124,7 @@ public struct KafkaConnector: ConnectorFactory {
         return KafkaSink(
             topic: topic,
             wantsExactlyOnce: call.boolean("exactly-once"),
+            choosesPartitions: call.text("partition-by") != nil,
             configuration: try KafkaConfiguration(call, defaults: self.defaults)
         )
     }

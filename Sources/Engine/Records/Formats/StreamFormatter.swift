@@ -25,6 +25,12 @@ struct StreamFormatter: ~Copyable {
     private var lines: PairFormatter
     private var buffer = ByteBuffer()
 
+    /// Whether a nil value is a tombstone in JSON too.
+    var writesTombstones = false
+
+    /// Whether the caller must convert each key before it is appended.
+    var hasConvertedKeys = false
+
     init(form: OutputForm, format: RecordFormat, content: Content, warnings: DataWarnings?, sink: String) {
         self.content = content
         self.form = form
@@ -52,7 +58,7 @@ struct StreamFormatter: ~Copyable {
     var writesMapsAsJSON: Bool {
         switch self.form {
         case .lines: self.content != .pairs && self.writesJSONLines
-        case .messages: if case .stored = self.format { false } else { true }
+        case .messages: if case .stored = self.format { false } else { !self.hasConvertedKeys }
         }
     }
 
@@ -142,7 +148,7 @@ struct StreamFormatter: ~Copyable {
         }
         let bytes = self.buffer.bytes
         let messageKey = key.has(.nil) ? nil : bytes.slice(0, keyCount)
-        let payload = value.has(.nil) && !isJSON ? nil : bytes.slice(keyCount, bytes.count)
+        let payload = value.has(.nil) && (!isJSON || self.writesTombstones) ? nil : bytes.slice(keyCount, bytes.count)
         Self.append(messageKey, payload, timestamp, to: block)
     }
 

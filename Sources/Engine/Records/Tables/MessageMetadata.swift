@@ -1,5 +1,4 @@
 internal import ConnectorKit
-internal import JobPlan
 
 /// The key and headers of a source message, which travel with the message's records if the sink preserves them.
 ///
@@ -58,77 +57,6 @@ struct MessageMetadata {
             guard let start = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return }
             buffer.append(unsafe Bytes(start: start, count: bytes.count))
         }
-    }
-}
-
-/// A formatter for the records of a sink, which adds the key and headers that the sink's options require.
-struct MessageFormatter: ~Copyable {
-    var formatter: StreamFormatter
-    private let options: MessageOptions
-    let writesHeaders: Bool
-    private var headers: [UInt8] = []
-    private var text = ByteBuffer()
-
-    init(_ formatter: consuming StreamFormatter, options: MessageOptions) {
-        self.formatter = formatter
-        self.options = options
-        self.writesHeaders = options.keptHeaders != .nothing || !options.headers.isEmpty
-    }
-
-    /// Appends a record.
-    ///
-    /// Nothing is appended if the call fails.
-    @inline(__always)
-    mutating func append(
-        key: Value,
-        value: Value,
-        groupKey: Value,
-        source: MessageMetadata?,
-        timestamp: Int64,
-        to block: OutputBlock
-    ) throws(ValueWalkError) {
-        let groupKey = self.options.keepsKey ? source?.key.map { Value(.string, text: $0) } ?? .nil : groupKey
-        if self.writesHeaders { try self.makeHeaders(of: value, source) }
-        try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
-        if self.writesHeaders { unsafe self.headers.withUnsafeBytes { unsafe block.appendHeaders($0) } }
-    }
-
-    private mutating func makeHeaders(of record: Value, _ source: MessageMetadata?) throws(ValueWalkError) {
-        self.headers.removeAll(keepingCapacity: true)
-        if let source, self.options.keptHeaders != .nothing {
-            let options = self.options
-            unsafe MessageHeaders.forEach(in: UnsafeRawBufferPointer(source.headers.buffer)) { name, value in
-                guard unsafe options.keepsHeader(name) else { return }
-                unsafe MessageHeaders.append(name: name, value: value, to: &self.headers)
-            }
-        }
-        for (name, value) in self.options.headers {
-            self.text.removeAll()
-            switch value {
-            case .text(let bytes): for byte in bytes { self.text.append(byte) }
-            case .field(let field):
-                guard let found = record.field(named: field), !found.has(.nil) else { continue }
-                if found.isText {
-                    self.text.append(found.text)
-                } else {
-                    var json = ValueJSON()
-                    try json.append(found, to: &self.text)
-                }
-            }
-            let text = unsafe UnsafeRawBufferPointer(self.text.bytes.buffer)
-            unsafe name.withUnsafeBytes { unsafe MessageHeaders.append(name: $0, value: text, to: &self.headers) }
-        }
-    }
-}
-
-extension MessageOptions {
-    /// Returns whether a header from the source message is copied to the output.
-    ///
-    /// A header that the sink writes itself replaces source headers of the same name.
-    fileprivate func keepsHeader(_ name: UnsafeRawBufferPointer) -> Bool {
-        if self.headers.contains(where: { unsafe $0.name.elementsEqual(name) }) { return false }
-        guard case .named(let names) = self.keptHeaders else { return true }
-        return names.contains { unsafe $0.elementsEqual(name) }
     }
 }
 

@@ -29,6 +29,9 @@ struct StageContext: ~Copyable {
     private var headerReader: (any HeaderListingReader)?
     private var encoder = MessageMetadata.Encoder()
 
+    /// The result of ``deliversTombstones()`` for the current block, once it is needed.
+    private var hasTombstoneRecords: Bool?
+
     init(_ record: RecordContext, areUsed: Bool, output: MessageOptions) {
         self.carriesMetadata = output.usesSource
         self.carriesHeaders = output.keptHeaders != .nothing
@@ -70,10 +73,17 @@ struct StageContext: ~Copyable {
     mutating func beginBlock(of reader: any StreamReader, numbers: [Int]) {
         self.reader = reader
         self.numbers = numbers
+        self.hasTombstoneRecords = nil
         if self.carriesHeaders { self.headerReader = reader.capabilities.headers }
         if self.record.sides.contains(where: \.keepsHeaders) {
             self.record.headerReader = reader.capabilities.headers
         }
+    }
+
+    /// Returns whether the messages without a value in the current block are nil records.
+    mutating func deliversTombstones() -> Bool {
+        if self.hasTombstoneRecords == nil { self.hasTombstoneRecords = self.reader?.capabilities.deliversTombstones }
+        return self.hasTombstoneRecords == true
     }
 
     /// Returns the ``MessageMetadata`` for a message in the current block.

@@ -3,15 +3,6 @@ internal import ConnectorKit
 
 /// Error handling for individual records.
 extension StreamMapStage {
-    @inline(never)
-    mutating func reportTombstone(in split: Int) {
-        let name = self.splitName(split)
-        self.machine.workspace.limits.warnings?.report(.tombstone) {
-            "the stream skips tombstones (messages without a value), first in \(name), so results may keep deleted "
-                + "keys; to apply deletions, read the topic as a SQL table with a PRIMARY KEY"
-        }
-    }
-
     /// Skips the record or throws, depending on the error policy.
     mutating func reject(_ box: SplitDecoder, _ error: any Error) throws(EngineError) {
         switch error {

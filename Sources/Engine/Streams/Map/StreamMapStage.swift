@@ -229,10 +229,7 @@ package struct StreamMapStage: ~Copyable {
 
     private mutating func process(_ message: StreamMessage) throws(EngineError) -> Bool {
         guard let value = unsafe message.value else {
-            // A tombstone marks the deletion of a key and contains no record to process.
-            self.reportTombstone(in: self.context.begin(message))
-            self.metrics.steps.filtered += 1
-            self.metrics.records += 1
+            try self.processTombstone(message)
             return true
         }
         let split = self.context.begin(message)
@@ -288,16 +285,21 @@ package struct StreamMapStage: ~Copyable {
             self.metrics.records += 1
             let time = try self.time(box, sourceTime)
             if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
-            self.context.setTime(time)
-            self.beginTime(time)
-            // Set the mark again, because pairs from another slice may have been flushed in the meantime.
-            self.machine.host.setMark()
-            try self.functions.callMap(&self.machine, box)
-            if self.machine.host.hasEmittedTooMuch { throw self.machine.host.emittedTooMuch }
-            self.endRecord(box, time: time)
+            try self.map(box, time: time)
         } catch {
             try self.reject(box, error)
         }
+    }
+
+    @inline(__always)
+    mutating func map(_ box: SplitDecoder, time: Int64) throws(EvaluationError) {
+        self.context.setTime(time)
+        self.beginTime(time)
+        // Set the mark again, because pairs from another slice may have been flushed in the meantime.
+        self.machine.host.setMark()
+        try self.functions.callMap(&self.machine, box)
+        if self.machine.host.hasEmittedTooMuch { throw self.machine.host.emittedTooMuch }
+        self.endRecord(box, time: time)
     }
 
     /// Flushes the buffered pairs if the given event time belongs to a different time slice.

@@ -7,13 +7,30 @@ struct BigEndianCodec: MessageCodec {
     static let name = "big-endian"
     private static let byteCounts: [SQLType: Int] = [.boolean: 1, .integer: 4, .bigint: 8, .double: 8]
 
+    /// The formats that are an integer of a fixed size, with that size in bytes.
+    static let integerFormats: [String: Int] = ["int32": 4, "int64": 8]
+
     let part: MessageContext.Part
+    let formatName: String
 
     private func byteCount(of fields: [Field]) throws(QueryError) -> Int {
+        if let count = Self.integerFormats[self.formatName] {
+            if fields.count == 1, fields[0].type == (count == 4 ? SQLType.integer : SQLType.bigint) { return count }
+            let type = count == 4 ? "INTEGER" : "BIGINT"
+            let message = "the format '\(self.formatName)' requires one \(type) as the \(self.part.rawValue)"
+            throw QueryError("option-value", message, help: "declare the column as \(type)")
+        }
         if fields.count == 1, let count = Self.byteCounts[fields[0].type] { return count }
         let message =
             "the format '\(Self.name)' requires one INTEGER, BIGINT, DOUBLE or BOOLEAN as the \(self.part.rawValue)"
         throw QueryError("option-value", message, help: "use the format 'raw' or 'json'")
+    }
+
+    /// Returns the signed number in 1 to 8 bytes.
+    static func integer(_ bytes: Bytes) -> Int64 {
+        var word = Int64(Int8(bitPattern: bytes[0]))
+        for place in 1..<bytes.count { word = word << 8 | Int64(bytes[place]) }
+        return word
     }
 
     func checkWritable(_ fields: [Field]) throws(QueryError) { _ = try self.byteCount(of: fields) }
@@ -44,8 +61,7 @@ private final class BigEndianDecoder: MessageDecoder {
                 )
                 continue
             }
-            var word = Int64(Int8(bitPattern: value[0]))
-            for place in 1..<value.count { word = word << 8 | Int64(value[place]) }
+            let word = BigEndianCodec.integer(value)
             if column.storage == .byte {
                 column.flags[records.count] = word == 0 ? 0 : 1
             } else {

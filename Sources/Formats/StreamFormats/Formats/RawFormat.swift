@@ -5,12 +5,14 @@ internal import TableKit
 
 /// The format in which a message is the value of one column: its bytes, or its text for any other type.
 struct RawFormat: MessageFormat {
-    let names = ["raw", "text", BigEndianCodec.name]
+    let names: [String] = ["raw", "text", BigEndianCodec.name] + BigEndianCodec.integerFormats.keys.sorted()
     let options: [OptionDeclaration] = []
     let json: TextFormat
 
     func makeCodec(_ context: MessageContext) -> any MessageCodec {
-        guard context.formatName != BigEndianCodec.name else { return BigEndianCodec(part: context.part) }
+        if context.formatName == BigEndianCodec.name || BigEndianCodec.integerFormats[context.formatName] != nil {
+            return BigEndianCodec(part: context.part, formatName: context.formatName)
+        }
         return RawCodec(json: TextCodec(format: self.json, name: "json", summary: context.summary), part: context.part)
     }
 }

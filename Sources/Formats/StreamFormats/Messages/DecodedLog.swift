@@ -15,6 +15,10 @@ struct DecodedLog: LogSource {
     let keys: (any MessageCodec)?
     var losses = LossWarnings()
     var quoting: CSVQuoting?
+
+    /// Whether the conversion applies even if no format has a codec.
+    var convertsKeys = false
+    var deliversTombstones = false
     var makeConversion: (@Sendable (LossWarnings) throws(QueryError) -> Conversion)?
 
     var summary: String { self.base.summary }
@@ -51,7 +55,8 @@ struct DecodedLog: LogSource {
 
     func makeLogReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any LogReader {
         let reader = try self.base.makeLogReader(wake: wake)
-        return self.values == nil && self.keys == nil ? reader : Reader(reader, of: self, wake: wake)
+        let isUnchanged = self.values == nil && self.keys == nil && !self.convertsKeys && !self.deliversTombstones
+        return isUnchanged ? reader : Reader(reader, of: self, wake: wake)
     }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
@@ -75,6 +80,13 @@ struct DecodedLog: LogSource {
             self.base = base
             self.source = source
             self.wake = wake
+        }
+
+        var readerCapabilities: ReaderCapabilities {
+            ReaderCapabilities(remote: self) {
+                ($0.log, $0.headers, $0.coverage.knowledge) = (self, self, .exactEnds)
+                $0.deliversTombstones = self.source.deliversTombstones
+            }
         }
 
         func poll(into block: MessageBlock) throws(ConnectorError) {

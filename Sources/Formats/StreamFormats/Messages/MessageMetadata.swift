@@ -49,7 +49,7 @@ enum MessageMetadata: Hashable, Sendable {
         }
     }
 
-    var isWritable: Bool { self != .offset && self != .partition && self != .topic }
+    var isWritable: Bool { self != .offset && self != .topic }
 
     /// Returns the property of each of the given messages.
     func column(
@@ -137,6 +137,7 @@ enum MessageMetadata: Hashable, Sendable {
 struct WrittenMetadata {
     private(set) var keys: Column?
     private(set) var times: Column?
+    private var partitions: Column?
     private var named: [(name: [UInt8], values: Column)] = []
     private var maps: (ends: Selection, names: Column, values: Column)?
     private var encoded: [UInt8] = []
@@ -152,7 +153,8 @@ struct WrittenMetadata {
                 let entries = ListElements(of: column, type.element ?? .null)
                 let parts = entries.values.members(type.children)
                 self.maps = (entries.ends, parts[0], parts[1])
-            case .offset, .partition, .topic: break
+            case .partition: self.partitions = column
+            case .offset, .topic: break
             }
         }
     }
@@ -162,6 +164,9 @@ struct WrittenMetadata {
         let time = self.times.flatMap { $0.isNull(row) ? nil : $0.int64s[row] / 1_000 }
         unsafe block.append(key: (key ?? self.keys?.text(at: row))?.buffer, value: value?.buffer, timestamp: time)
         self.encoded.removeAll(keepingCapacity: true)
+        if let partitions, !partitions.isNull(row) {
+            MessageHeaders.start(&self.encoded, partition: partitions.int64s[row])
+        }
         if let (ends, names, values) = self.maps {
             for entry in ends.rows.range(at: row) {
                 let (name, value) = (names.texts.bytes(at: entry), values.text(at: entry))

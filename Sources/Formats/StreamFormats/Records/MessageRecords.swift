@@ -19,6 +19,8 @@ package struct MessageRecords: Sendable {
         self.connectors = connectors
     }
 
+    private var integerKeyBytes: Int? { BigEndianCodec.integerFormats[self.call.text("key-format") ?? ""] }
+
     /// Returns the codecs of values and keys, each of which is nil if the engine needs no adapter for it.
     private func codecs(_ summary: String) throws(ConnectorError) -> (values: Typed?, keys: Typed?) {
         let declaration = self.connectors.listed.flatMap(\.declarations).first { $0.name == self.call.name }
@@ -31,9 +33,10 @@ package struct MessageRecords: Sendable {
         let (key, isRaw) = (self.call.text("key-format"), name != "json" && Self.direct.contains(name))
         do throws(QueryError) {
             let codecs = try catalog.codecs(value: isRaw ? "raw" : name, key: key, self.call, summary: summary)
+            let hasPlainKeys = key == "raw" || self.integerKeyBytes != nil || codecs.keys is TextCodec
             return (
                 isRaw || codecs.values is TextCodec ? nil : Typed(codecs.values, .value, summary: summary),
-                key == "raw" || codecs.keys is TextCodec ? nil : Typed(codecs.keys, .key, summary: summary)
+                hasPlainKeys ? nil : Typed(codecs.keys, .key, summary: summary)
             )
         } catch {
             throw self.call.error(error.description)
@@ -43,11 +46,14 @@ package struct MessageRecords: Sendable {
     package func adapted(_ source: any Source) throws(ConnectorError) -> any Source {
         guard let log = source.capabilities.log else { return source }
         let (values, keys) = try self.codecs(source.summary)
-        return DecodedLog(base: log, values: values?.codec, keys: keys?.codec, quoting: CSVQuoting(self.call)) {
+        let keyBytes = self.integerKeyBytes
+        var decoded = DecodedLog(base: log, values: values?.codec, keys: keys?.codec, quoting: CSVQuoting(self.call)) {
             [call] losses throws(QueryError) in
             func objects(_ typed: Typed) -> MessageObjects { MessageObjects(typed, log, call, warn: losses.report) }
-            return RecordConversion(values: values.map(objects), keys: keys.map(objects)).convert
+            return RecordConversion(values: values.map(objects), keys: keys.map(objects), keyBytes: keyBytes).convert
         }
+        (decoded.convertsKeys, decoded.deliversTombstones) = (keyBytes != nil, self.call.boolean("tombstones") == true)
+        return decoded
     }
 
     package func adapted(stream sink: any StreamSink) throws(ConnectorError) -> any StreamSink {
@@ -121,14 +127,40 @@ private final class RecordConversion {
     /// The converted bytes, to which the messages of the last block point.
     private var text = TextWriter()
 
-    init(values: MessageObjects?, keys: MessageObjects?) { (self.values, self.keys) = (values, keys) }
+    /// The size of a key that is a big-endian integer.
+    private let keyBytes: Int?
+
+    init(values: MessageObjects?, keys: MessageObjects?, keyBytes: Int?) {
+        (self.values, self.keys, self.keyBytes) = (values, keys, keyBytes)
+    }
+
+    /// Appends the decimal text of each integer key, and returns the ranges of these texts.
+    private func appendIntegerKeys(
+        of input: MessageBlock,
+        _ byteCount: Int,
+        problems: inout [Int: String]
+    ) -> [Range<Int>?] {
+        var ranges = [Range<Int>?](repeating: nil, count: input.count)
+        for index in 0..<input.count {
+            guard let key = unsafe input[index].key.map(Bytes.init) else { continue }
+            guard key.count == byteCount else {
+                problems[index] = "its length is \(key.count) instead of \(byteCount) bytes"
+                continue
+            }
+            let start = self.text.count
+            self.text.append(integer: BigEndianCodec.integer(key))
+            ranges[index] = start..<self.text.count
+        }
+        return ranges
+    }
 
     func convert(_ input: MessageBlock, to output: MessageBlock) throws(QueryError) {
         var problems: [Int: String] = [:]
         self.text.count = 0
-        let keys = try self.keys.map { decoder throws(QueryError) in
+        var keys = try self.keys.map { decoder throws(QueryError) in
             try decoder.append(MessageBlock(keysOf: input, 0..<input.count), to: &self.text, problems: &problems)
         }
+        if let keyBytes { keys = self.appendIntegerKeys(of: input, keyBytes, problems: &problems) }
         problems = problems.mapValues { "the key of the message is invalid: \($0)" }
         let values = try self.values.map { decoder throws(QueryError) in
             try decoder.append(input, to: &self.text, problems: &problems)

@@ -7,6 +7,9 @@ package struct ReaderCapabilities {
     package var headers: (any HeaderListingReader)?
     package var coverage = ReadCoverage()
 
+    /// Whether the program has asked to receive each message without a value as a nil record.
+    package var deliversTombstones = false
+
     package init(_ configure: (inout Self) -> Void = { _ in }) { configure(&self) }
 
     /// Creates the entries of a reader that covers its input up to the ends that its system last confirmed.

@@ -31,11 +31,21 @@ package struct OutputPartitioning: Sendable {
     /// Replaces `partitions` with the partition of each record from `first` on, which is -1 if any partition may get it.
     package var assign: @Sendable (OutputBlock, _ first: Int, _ count: Int, _ partitions: inout [Int32]) -> Void
 
+    /// Returns the number of partitions among which the job chooses during this run; it is nil unless the job chooses.
+    package var availableCount: (@Sendable () throws(ConnectorError) -> Int)?
+
     package init(
         count: @escaping @Sendable () throws(ConnectorError) -> Int,
         assign: @escaping @Sendable (OutputBlock, Int, Int, inout [Int32]) -> Void
     ) {
         (self.count, self.assign) = (count, assign)
+    }
+
+    /// Describes a chosen partition that a topic with `count` partitions does not have.
+    package static func absence(of partition: Int64, among count: Int) -> String {
+        let existing = count == 1 ? "only partition 0" : "the partitions 0 to \(count - 1)"
+        return "partition \(partition) does not exist, because the topic had \(existing) when the job started; choose "
+            + "another partition, or add partitions to the topic and restart the job"
     }
 }
 

@@ -131,6 +131,7 @@ public final class OutputBlock {
     private struct Storage {
         var bytes: [UInt8] = []
         var entries: [Entry] = []
+        var hasHeaders = false
 
         mutating func append(
             key: UnsafeRawBufferPointer?,
@@ -166,6 +167,9 @@ public final class OutputBlock {
 
     private var storage = Storage()
 
+    /// The number of partitions of the sink, if the job chooses among them and the number is known.
+    package var partitionCount: Int?
+
     public init() {}
 
     public var count: Int { self.storage.entries.count }
@@ -187,7 +191,17 @@ public final class OutputBlock {
     /// Only message sinks use them.
     package func appendHeaders(_ headers: UnsafeRawBufferPointer) {
         precondition(!self.storage.entries.isEmpty, "headers require a preceding record")
+        guard headers.count > 0 else { return }
         unsafe self.storage.bytes.append(contentsOf: headers)
+        self.storage.hasHeaders = true
+    }
+
+    /// Whether a record may have headers or a chosen partition.
+    package var hasHeaders: Bool { self.storage.hasHeaders }
+
+    /// Returns the partition that the job has chosen for a record, if any.
+    package func chosenPartition(_ index: Int) -> Int64? {
+        unsafe self.withHeaders(index) { unsafe MessageHeaders.separatingPartition($0).partition }
     }
 
     /// Calls `body` with the encoded headers of a record, which are empty if it has none.
@@ -229,6 +243,7 @@ public final class OutputBlock {
         let start = exchange(&entry.start, with: self.byteCount)
         self.storage.bytes.append(contentsOf: other.storage.bytes[start..<end])
         self.storage.entries.append(entry)
+        if other.hasHeaders { self.storage.hasHeaders = true }
     }
 
     /// Discards all but the first `count` records.
@@ -241,6 +256,7 @@ public final class OutputBlock {
     public func removeAll() {
         self.storage.bytes.removeAll(keepingCapacity: true)
         self.storage.entries.removeAll(keepingCapacity: true)
+        self.storage.hasHeaders = false
     }
 
     /// Calls `body` with the record at `index`.

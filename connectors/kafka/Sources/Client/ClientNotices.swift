@@ -132,7 +132,7 @@ final class ClientNotices: Sendable {
 
 /// An undelivered record that a producer has handed back so that it can be resent.
 struct ReturnedRecord: Hashable, Sendable {
-    /// The sequence number of the record among those that the producer accepted.
+    /// A number that increases with each record that the producer accepts, and is odd if the job chose the partition.
     let number: Int
     let key: [UInt8]?
     let value: [UInt8]?

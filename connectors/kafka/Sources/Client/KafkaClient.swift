@@ -236,6 +236,8 @@ extension ReturnedRecord {
             value: value.map { unsafe Array($0) },
             timestamp: time < 0 ? nil : time
         )
+        let partition = unsafe Int64(message.pointee.partition)
+        if !self.number.isMultiple(of: 2) { MessageHeaders.start(&self.headers, partition: partition) }
         unsafe NativeHeaders.append(of: message, to: &self.headers)
     }
 }

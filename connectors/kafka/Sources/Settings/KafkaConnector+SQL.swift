@@ -31,6 +31,10 @@ extension KafkaConnector: OptionTranslator {
                 help: help
             )
         }
+        guard table.rest["tombstones"] == nil else {
+            let help = "declare a PRIMARY KEY to read and write tombstones"
+            throw QueryError("unknown-option", "a table has no option tombstones", help: help)
+        }
         try table.translateKafka()
     }
 }

@@ -19,6 +19,7 @@ final class KafkaDelivery: CapableDelivery {
     private let configuration: KafkaConfiguration
     private let interruption = Interruption()
     private let witness: OutputWitness
+    private let available: AvailablePartitions
     private var session: DeliverySession?
     private var ownership = MarkerOwnership(writer: String(UInt64.random(in: 0...UInt64.max), radix: 36))
 
@@ -39,8 +40,14 @@ final class KafkaDelivery: CapableDelivery {
     /// The topic's number of partitions, which is lower than that of ``partitions`` if it has been created again.
     private var topicSize: Int?
 
-    init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration, _ witness: OutputWitness) {
-        self.witness = witness
+    init(
+        topic: String,
+        _ identity: DeliveryIdentity,
+        _ configuration: KafkaConfiguration,
+        _ witness: OutputWitness,
+        _ available: AvailablePartitions
+    ) {
+        (self.witness, self.available) = (witness, available)
         self.topic = topic
         self.identity = identity
         self.configuration = configuration
@@ -154,6 +161,7 @@ final class KafkaDelivery: CapableDelivery {
                 let block = try records()
                 isReading = false
                 guard let block else { break }
+                try self.available.check(block, from: 0)
                 self.turn += 1
                 let size = self.topicSize ?? .max
                 try self.session?.write(

@@ -8,8 +8,12 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     public let wantsExactlyOnce: Bool?
     let configuration: KafkaConfiguration
     private let witness: OutputWitness
+    private let choosesPartitions: Bool
+    private let available: AvailablePartitions
 
-    init(topic: String, wantsExactlyOnce: Bool?, configuration: KafkaConfiguration) {
+    init(topic: String, wantsExactlyOnce: Bool?, choosesPartitions: Bool, configuration: KafkaConfiguration) {
+        self.choosesPartitions = choosesPartitions
+        self.available = AvailablePartitions(topic: topic, configuration)
         (self.topic, self.wantsExactlyOnce, self.configuration) = (topic, wantsExactlyOnce, configuration)
         self.witness = OutputWitness(topic: topic)
     }
@@ -24,7 +28,8 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     ///
     /// A missing topic is created if the brokers create topics automatically.
     public func prepareStream() throws(ConnectorError) {
-        _ = try TopicDirectory(self.configuration, createsTopics: true).partitions(of: self.topic)
+        let partitions = try TopicDirectory(self.configuration, createsTopics: true).partitions(of: self.topic)
+        self.available.start(count: partitions.count)
         self.witness.start(self.configuration)
     }
 
@@ -33,11 +38,11 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        try KafkaWriter(topic: self.topic, self.configuration, self.witness, wake: wake)
+        try KafkaWriter(topic: self.topic, self.configuration, self.witness, self.available, wake: wake)
     }
 
     public func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery {
-        KafkaDelivery(topic: self.topic, identity, self.configuration, self.witness)
+        KafkaDelivery(topic: self.topic, identity, self.configuration, self.witness, self.available)
     }
 
     public func prepare() throws(ConnectorError) {
@@ -83,6 +88,8 @@ extension KafkaSink: CapableSink {
                 },
                 assign: { partitioner.assign($0, from: $1, count: $2, to: &$3) }
             )
+            $0.validate = self.available.check
+            if self.choosesPartitions { $0.partitioning?.availableCount = self.available.count }
         }
     }
 

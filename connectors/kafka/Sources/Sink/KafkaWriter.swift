@@ -13,6 +13,7 @@ final class KafkaWriter: StreamWriter {
     private let configuration: KafkaConfiguration
     private let wake: @Sendable () -> Void
     private let witness: OutputWitness
+    private let available: AvailablePartitions
     private var producer: TopicProducer?
     private var notices: ClientNotices
 
@@ -27,9 +28,10 @@ final class KafkaWriter: StreamWriter {
         topic: String,
         _ configuration: KafkaConfiguration,
         _ witness: OutputWitness,
+        _ available: AvailablePartitions,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) {
-        self.witness = witness
+        (self.witness, self.available) = (witness, available)
         self.topic = topic
         self.configuration = configuration
         self.wake = wake
@@ -68,6 +70,7 @@ final class KafkaWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         guard try self.serve() else { return 0 }
+        try self.available.check(records, from: first)
         var index = first
         try self.accept(records, from: &index)
         return index - first

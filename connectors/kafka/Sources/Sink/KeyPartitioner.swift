@@ -41,5 +41,9 @@ struct KeyPartitioner: Sendable {
                 unsafe records.withRecord(index) { key, _, _ in unsafe self.partition(of: key, count: Int32(count)) }
             )
         }
+        guard records.hasHeaders else { return }
+        for index in first..<records.count {
+            if let chosen = records.chosenPartition(index) { partitions[index - first] = Int32(clamping: chosen) }
+        }
     }
 }

@@ -108,14 +108,16 @@ struct TopicProducer: ~Copyable {
         timestamp: Int64?,
         headers: OpaquePointer? = nil,
         partition: Int32 = -1,
+        isChosen: Bool = false,
         now: Int64 = WallTime.now
     ) -> Acceptance {
         let time = timestamp ?? 0
         unsafe Self.fill(&self.arguments[2], key)
         unsafe Self.fill(&self.arguments[3], value)
         unsafe self.arguments[4].u.i64 = time <= 0 || time > now ? now : time
-        // The sequence number is used to put undelivered records back in order.
-        unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
+        let number = 2 * (self.acceptedCount + 1) + (isChosen ? 1 : 0)
+        // An undelivered record comes back with this ``ReturnedRecord/number``.
+        unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: number)
         unsafe self.arguments[6].u.i32 = partition
         unsafe self.arguments[7].u.headers = headers
         let count = unsafe headers == nil ? Self.argumentCount - 1 : Self.argumentCount
@@ -134,12 +136,18 @@ struct TopicProducer: ~Copyable {
     /// Enqueues the records of a block starting at `index`, and advances `index` to the first record that was not
     /// accepted.
     ///
-    /// The library chooses the partitions unless `partitions` has one for each record.
+    /// The library chooses a record's partition unless the job has chosen it or `partitions` has one for each record.
     mutating func accept(_ records: OutputBlock, from index: inout Int, partitions: [Int32] = []) -> Acceptance {
         let now = WallTime.now
         while index < records.count {
-            let headers = unsafe records.withHeaders(index) { unsafe $0.count == 0 ? nil : NativeHeaders.make($0) }
-            let partition = partitions.isEmpty ? -1 : partitions[index]
+            var chosen: Int64?
+            let headers = unsafe records.withHeaders(index) { bytes -> OpaquePointer? in
+                guard bytes.count > 0 else { return nil }
+                let parts = unsafe MessageHeaders.separatingPartition(bytes)
+                chosen = unsafe parts.partition
+                return unsafe parts.headers.count == 0 ? nil : NativeHeaders.make(parts.headers)
+            }
+            let partition: Int32 = chosen.map { Int32(clamping: $0) } ?? (partitions.isEmpty ? -1 : partitions[index])
             let acceptance = unsafe records.withRecord(index) { key, value, timestamp in
                 unsafe self.accept(
                     key: key,
@@ -147,6 +155,7 @@ struct TopicProducer: ~Copyable {
                     timestamp: timestamp,
                     headers: headers,
                     partition: partition,
+                    isChosen: chosen != nil,
                     now: now
                 )
             }

@@ -40,6 +40,7 @@ struct SinkWriters {
         number: Int,
         isOutput: Bool = false
     ) throws(ConnectorError) {
+        block.partitionCount = try sink.capabilities.partitioning?.availableCount?()
         let writer = try sink.makeStreamWriter(subtask: number, content: content) { [wakeup] in wakeup.signal() }
         self.entries.append(Entry(sink: name, writer: writer, block: block, number: number, isOutput: isOutput))
     }

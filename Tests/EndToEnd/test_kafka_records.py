@@ -1,0 +1,144 @@
+"""Streams read and write tombstones and integer keys, and choose the partitions of messages."""
+import ctypes
+import json
+import struct
+import subprocess
+
+import librdkafka
+import serving
+import topic_streams
+from limits import WAIT_SECONDS
+
+ONCE = ["--until-idle", "300ms"]
+WORKERS = ["--processes", "2", "--parallelism", "2"]
+
+
+def stream(source, sink, steps="(map (lambda (r) r))"):
+    return f'(define-stream-processor copy :source (kafka-topic "in" {source}) :sink (kafka-topic "out" {sink}) {steps})'
+
+
+class KafkaRecords(topic_streams.WithTopics):
+    def produce(self, messages, partition=0):
+        topic = librdkafka.call("topic_new", self.producer.handle, "in", None, returns=ctypes.c_void_p)
+        for key, record in messages:
+            value = None if record is None else json.dumps(record).encode()
+            fields = [ctypes.c_char_p(value), ctypes.c_size_t(len(value or b"")), ctypes.c_char_p(key), ctypes.c_size_t(len(key))]
+            self.assertEqual(librdkafka.call("produce", topic, partition, librdkafka.COPY_PAYLOAD, *fields, None), 0)
+        self.producer.flush()
+
+    def messages(self, topic="out"):
+        """Returns the partition, the key, the value or "tombstone", and the headers of each message."""
+        command = ["kcat", "-C", "-b", self.address, "-t", topic, "-e", "-q", "-f", "%p|%S|%h|%s|%k<end>"]
+        rows = [row.split(b"|", 4) for row in subprocess.check_output(command, timeout=WAIT_SECONDS).split(b"<end>")[:-1]]
+        return [(int(place), key, "tombstone" if size == b"-1" else json.loads(value), headers.decode())
+                for place, size, headers, value, key in rows]
+
+    def log(self, text, *options):
+        return self.ended(self.start("job", text, *options))
+
+    def failure(self, text, *options):
+        job = self.start("job", text, *options)
+        self.assertNotEqual(job.wait(WAIT_SECONDS), 0)
+        return " ".join(job.log.read_text().split())
+
+    def test_the_advice_about_skipped_tombstones_copies_them(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", None), (b"b", {"id": 2, "phone": 5, "ts": 1700000000000}), (b"b", None)])
+        mask = "(map (lambda (r) (when r (dissoc (dissoc r :phone) :ts))))"
+        self.assertIn("add :tombstones true to the source", self.log(stream("", "", mask), *ONCE))
+
+        self.assertNotIn("skips tombstones", self.log(stream(":tombstones true", "", mask), *ONCE))
+        self.finish("timed", stream(":tombstones true", ":format 'json :tombstones true", ":time :ts " + mask), *WORKERS)
+
+        copy = [(b"a", "tombstone"), (b"b", {"id": 2}), (b"b", "tombstone")]
+        self.assertEqual([message[1:3] for message in self.messages()], [(b"b", {"id": 2})] + 2 * copy)
+
+    def test_a_tombstone_is_nil_and_has_a_key_in_every_format(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", 1), (b"a", None)])
+
+        for form in "json", "text":
+            self.log(stream(f":format '{form} :tombstones true", "", "(map (lambda (r) [(message-key) (nil? r)]))"), *ONCE)
+
+        self.assertEqual(self.read("out"), 2 * [["a", False], ["a", True]])
+
+    def test_integer_keys_are_read_and_written(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(struct.pack(">q", key), {"n": 1}) for key in (-2, 2**40, 258)] + [(b"x", {"n": 1})])
+
+        self.log(stream(":key-format 'int64", ":key-format 'int32", ":on-error 'skip (map (lambda (r) (message-key)))"), *ONCE)
+
+        self.assertEqual([message[1:3] for message in self.messages()], [(struct.pack(">i", key), key) for key in (-2, 258)])
+        self.assertIn("add :key-format 'int64 to the source", self.failure(stream("", ":key-format 'int64"), *ONCE))
+
+    def test_windows_and_side_outputs_choose_partitions(self):
+        self.create(**{"in": 1, "out": 3, "side": 3})
+        self.produce([(b"k", {"site": site, "ts": 1700000000000}) for site in (2, 0, 2)])
+        self.log("""(define-streaming-job sites :input (kafka-topic "in") :time :ts :window (tumbling-window "1 min")
+          :output (kafka-topic "out" :partition-by :site :key-format 'int32) :sides {:seen (kafka-topic "side" :partition-by :site)}
+          :map (lambda (r) (do (emit-to :seen r) (emit (get r :site) 1)))
+          :reduce (lambda (site ones) (emit site {:site site :n (sum ones)})))""", *ONCE, "--drain")
+
+        expected = [(site, struct.pack(">i", site), {"site": site, "n": count}, "") for site, count in [(0, 1), (2, 2)]]
+        self.assertEqual(sorted(self.messages()), expected)
+        self.assertEqual(sorted(message[0] for message in self.messages("side")), [0, 2, 2])
+
+    def test_a_wrong_partition_follows_the_error_policy(self):
+        self.create(**{"in": 1, "out": 3})
+        self.produce([(b"k", record) for record in [{"p": 3}, {"p": -1}, {"p": "1"}, {}, None, {"p": 2}]])
+        sink, policy = ':partition-by :p :headers {"h" "v"}', ':on-error (dead-letter (distributed-path "{}")) (map (lambda (r) r))'
+        self.assertIn("partition 3 does not exist", self.failure(stream("", sink), *ONCE))
+
+        for name, options in [("plain", ONCE), ("exact", [*ONCE, "--state", "state", *WORKERS])]:
+            self.log(stream(":tombstones true", sink, policy.format(name)), *options)
+            letters = "".join(path.read_text() for path in (self.folder / name).glob("part-*"))
+            self.assertEqual(len(letters.splitlines()), 5, letters)
+            for reason in "partition -1 does not", "the field is a string", "the field is nil", "cannot place a tombstone":
+                self.assertIn(reason, letters)
+
+        self.assertEqual(self.messages(), 2 * [(2, b"k", {"p": 2}, "h=v")])
+
+    def test_a_killed_stream_writes_each_message_once_to_its_partition(self):
+        self.create(**{"in": 2, "out": 5, "side": 1})
+        text = stream(":tombstones true", ":partition-by :p", """(side :gone (kafka-topic "side" :format 'json :tombstones true) nil?)
+          (filter (lambda (r) r))""")
+        for turn, options in enumerate([WORKERS, []]):
+            job = self.start("job", text, "--state", "job", "--resume", "--checkpoint-interval", "100ms", *options)
+            for partition in 0, 1:
+                numbers = range(100 * turn + partition, 100 * turn + 100, 2)
+                self.produce([(b"%d" % n, {"p": n % 5} if n % 4 else None) for n in numbers], partition)
+            serving.eventually(lambda turn=turn: len(self.messages()) > 75 * turn, "a checkpoint is delivered")
+            job.kill()
+            job.wait()
+        self.finish("job", text, *WORKERS)
+
+        self.assertCountEqual(self.messages(), [(n % 5, b"%d" % n, {"p": n % 5}, "") for n in range(200) if n % 4])
+        self.assertCountEqual(self.messages("side"), [(0, b"%d" % n, "tombstone", "") for n in range(0, 200, 4)])
+
+    def test_sql_writes_partitions_and_integer_keys(self):
+        self.create(**{"in": 1, "out": 3})
+        self.send("in", [{"id": 1, "p": 2}, {"id": 2, "p": 1}])
+        script = """CREATE TABLE i (id BIGINT, p INT) WITH (connector = 'kafka', topic = 'in');
+          CREATE TABLE o (id BIGINT, p INT METADATA FROM 'partition')
+            WITH (connector = 'kafka', topic = 'out', key_fields = 'id', key_format = 'int64');
+          INSERT INTO o SELECT id, p + {} FROM i"""
+        for options in ONCE, ["--mode", "batch"], [*ONCE, *WORKERS, "--state", "{}"]:
+            self.assertIn("does not exist", self.failure(script.format(2), *[text.format("bad") for text in options]))
+            self.log(script.format(0), *[text.format("good") for text in options])
+
+        self.assertCountEqual(self.messages(), [(3 - id, struct.pack(">q", id), {"id": id}, "") for id in 3 * [1, 2]])
+
+    def test_options_without_an_effect_are_refused(self):
+        self.create(**{"in": 1, "out": 1})
+        batch = '(define-mapreduce j :input (kafka-topic "in" {}) :output (kafka-topic "out" {}) :map (lambda (r) (emit 1 r)))'
+        table = "CREATE TABLE t (id INT) WITH (connector = 'kafka', topic = 'out', {}); INSERT INTO t VALUES (1)"
+        for text, message in [
+            (batch.format(":tombstones true", ""), "not supported in a batch job"),
+            (batch.format("", ":partition-by :p"), "not supported in a batch job"),
+            (stream("", "", ':on-error (dead-letter (kafka-topic "out" :partition-by :p)) (filter :id)'), "only the output"),
+            (table.format("partition_by = 'id'"), "has no option"),
+            (table.format("tombstones = true"), "declare a PRIMARY KEY"),
+            (table.format("key_fields = 'id', key_format = 'int64'"), "declare the column as BIGINT"),
+        ]:
+            with self.subTest(text):
+                self.assertIn(message, self.failure(text))
