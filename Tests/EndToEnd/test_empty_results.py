@@ -64,6 +64,9 @@ class EmptyResults(harness.WithDirectory):
             self.assertEqual(self.content(name), content, name)
         self.printed("""(define-dataflow d (source s (distributed-files "words.txt" :format 'text)) (flow f s (filter nil?))
           (sink f (distributed-path "flow" :format 'csv :header ["w"])))""")
+        self.printed("""(define-mapreduce j :input (distributed-files "words.txt") :map (lambda (w) (when (= w "b") (emit w 1)))
+          :output (distributed-path "mapped" :format 'csv :header ["w" "n"]))""")
+        self.assertEqual(self.content("mapped"), {"w,n\n"})
         self.rows(f"COPY ({NOTHING}) TO 'query' (FORMAT csv)")
 
         self.assertEqual((self.content("flow"), self.content("query")), ({"w\n"}, {"id,day,name\n"}))

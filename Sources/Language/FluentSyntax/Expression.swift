@@ -245,6 +245,11 @@ package struct Program: Sendable {
         }
     }
 
+    /// The names of the jobs that are defined as functions.
+    package var jobsWithParameters: [String] {
+        self.forms.compactMap { if case .defineJob(let job) = $0.kind, job.parameters != nil { job.name } else { nil } }
+    }
+
     package init(source: SourceFile, forms: [Expression]) {
         self.source = source
         self.forms = forms

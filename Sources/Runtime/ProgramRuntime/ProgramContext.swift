@@ -54,7 +54,7 @@ final class ProgramContext: Sendable {
             options.streaming.batches = BatchRecorder(
                 streams: program.streamNames,
                 options.streaming,
-                hasRounds: program.hasJobWithParameters
+                hasRounds: !program.jobsWithParameters.isEmpty
             )
         }
         self.options = options

@@ -342,6 +342,7 @@ package struct MapOutput: ~Copyable {
     mutating func finish() throws(EngineError) {
         try self.passOn()
         if let writer = self.writer {
+            self.formatter.addMissingHeader()
             try self.formatter.flush(to: writer)
             do {
                 self.parts.append(try writer.finish())

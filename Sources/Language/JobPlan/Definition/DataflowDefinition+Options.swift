@@ -15,6 +15,7 @@ extension DataflowDefinition {
         let flows = dataflow.flows.compactMap { reader.flow($0) }
         var sinks = dataflow.sinks.compactMap { sink in reader.reading(sink.part) { $0.sink(of: sink.name) } }
         let settings = reader.streamSettings(input: nil, output: nil, hasSlide: true)
+        reader.checkStreamOptions(in: settings)
         let isEndless = sources.flatMap { StreamSourceCall.parts(of: $0.call) }.contains {
             $0.call.traits.contains(.unbounded)
         }

@@ -102,14 +102,9 @@ extension JobOptionReader {
                 at: sink
             )
         }
-        var others = [stream.settings.late, stream.settings.alerts]
-        if case .deadLetter(let sink) = stream.settings.onError { others.append(sink) }
-        for case let sink? in others {
+        self.checkStreamOptions(in: stream.settings)
+        for sink in stream.settings.auxiliarySinks {
             let options = MessageOptions(sink, isRekeyed: true)
-            if let option = options.streamOption {
-                let message = "only the output and the side outputs of a stream take this :\(option)"
-                self.reportMessageOption(message, help: "remove the option from this sink", at: sink)
-            }
             guard options.usesSource || !options.headers.isEmpty else { continue }
             self.reportMessageOption(
                 "only the output and the side outputs of a stream take :keep-key, :keep-headers and :headers",
@@ -127,5 +122,24 @@ extension JobOptionReader {
 
     private mutating func reportMessageOption(_ message: String, help: String, at sink: ConnectorCall) {
         self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: sink.range))
+    }
+}
+
+extension JobOptionReader {
+    /// Reports the options for tombstones, partitions and keys on a sink that would ignore them.
+    mutating func checkStreamOptions(in settings: StreamDefinition.Settings) {
+        for sink in settings.auxiliarySinks {
+            guard let option = MessageOptions(sink, isRekeyed: true).streamOption else { continue }
+            let message: String = "only the output and the side outputs of a stream take this :\(option)"
+            self.reportMessageOption(message, help: "remove the option from this sink", at: sink)
+        }
+    }
+}
+
+extension StreamDefinition.Settings {
+    /// The sinks of late records, alerts and dead letters.
+    fileprivate var auxiliarySinks: [ConnectorCall] {
+        let deadLetters: ConnectorCall? = if case .deadLetter(let sink) = self.onError { sink } else { nil }
+        return [self.late, self.alerts, deadLetters].compactMap(\.self)
     }
 }

@@ -68,6 +68,11 @@ struct ExplainCommand: ToolCommand {
         )
         switch local.plans() {
         case .success(let plans):
+            if let name = checked.program.jobsWithParameters.first {
+                console.note(
+                    "a job with parameters is planned only if a definition calls it: (define example (\(name) …))"
+                )
+            }
             let text = self.text(of: plans, source: checked.source)
             console.write(text: self.json ? text : PlainText.lines(text))
             if let problem = NativeCompiler.problem {

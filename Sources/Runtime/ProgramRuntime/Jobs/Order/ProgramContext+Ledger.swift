@@ -40,10 +40,6 @@ struct BatchRuns {
 }
 
 extension Program {
-    var hasJobWithParameters: Bool {
-        self.forms.contains { if case .defineJob(let job) = $0.kind { job.parameters != nil } else { false } }
-    }
-
     /// Whether the program may restart after one of its batch jobs has finished.
     var mayRepeatBatchJobs: Bool {
         self.submitsJobs
