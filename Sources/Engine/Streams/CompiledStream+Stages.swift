@@ -168,17 +168,22 @@ extension CompiledStream {
         }
     }
 
+    /// The ratio of the memory for a subtask's states to the additional memory for its clock timers.
+    private static let clockTimerShare: Int = 4
+
     /// Creates a keyed stage.
     ///
     /// `form` is the record form that the sink expects. `cold` receives state that does not fit in memory; if it is
-    /// nil, all state stays in memory. `makeJoinStore` is called if the stage is a join.
+    /// nil, all state stays in memory. `makeJoinStore` is called if the stage is a join. `clock` returns the
+    /// milliseconds since 1970, and is called only if the stage's functions use the wall clock.
     package func makeKeyedStage(
         _ stage: Int,
         subtask: Int,
         form: OutputForm,
         tables: [LookupTable] = [],
         cold: (any ColdTier)? = nil,
-        makeJoinStore: () -> any JoinStore
+        makeJoinStore: () -> any JoinStore,
+        clock: @escaping () -> Int64 = { 0 }
     ) -> KeyedStage {
         guard case .keyed(let operation) = self.stages[stage], let keyed = self.graph.stages[stage].keyed else {
             preconditionFailure("the stage is not a keyed stage")
@@ -192,7 +197,8 @@ extension CompiledStream {
             keepsKeys: keepsKeys,
             hasTimers: operation.hasTimers,
             recordBytesLimit: self.limits.memoryBytes,
-            context: RecordContext(tables: tables, originWarnings: self.warnings)
+            context: RecordContext(tables: tables, originWarnings: self.warnings),
+            clock: clock
         )
         return ProcessStage(
             operation,
@@ -203,7 +209,8 @@ extension CompiledStream {
                 nilKeys: keyed.nilKeys,
                 disorder: self.disorder(before: stage),
                 keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings),
-                stateBytes: self.stateBytesLimit
+                stateBytes: self.stateBytesLimit,
+                clockSpill: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit / Self.clockTimerShare) }
             ),
             machine: Machine(program: self.program, limits: self.limits, host: host),
             store: TieredStateStore(

@@ -6,7 +6,7 @@ struct NamedTimerChanges: ~Copyable {
     private var changes: [(start: Int, end: Int, time: Int64?)] = []
 
     /// The source location of the last call.
-    private(set) var range = SourceRange(start: 0, end: 0)
+    var range = SourceRange(start: 0, end: 0)
 
     var count: Int { self.changes.count }
     var isEmpty: Bool { self.changes.isEmpty }
@@ -170,6 +170,34 @@ struct NamedTimers: ~Copyable {
     mutating func noteUnnamed(at time: Int64) {
         guard self.isListed(time), !self.entries.contains(where: { $0.time == time && !$0.isNamed }) else { return }
         self.append(nil, at: time)
+    }
+
+    /// Adds a call's timers to the store, and applies its changes to the named timers.
+    ///
+    /// - Returns: The earliest time that was set, or the maximum value if none was.
+    mutating func apply<Store: KeyedStateStore & ~Copyable>(
+        _ times: [Int64],
+        _ changes: borrowing NamedTimerChanges,
+        setsTimers: Bool,
+        of key: StateKey,
+        in store: inout Store
+    ) -> Int64 {
+        var earliest: Int64 = .max
+        for time in times where setsTimers {
+            store.addTimer(at: time, of: key)
+            self.noteUnnamed(at: time)
+            earliest = min(earliest, time)
+        }
+        for index in 0..<changes.count {
+            let (name, time) = changes[index]
+            self.clear(name)
+            guard let time, setsTimers else { continue }
+            let count = store.timerCount(of: key)
+            store.addTimer(at: time, of: key)
+            self.set(name, at: time, isTimeTaken: store.timerCount(of: key) == count)
+            earliest = min(earliest, time)
+        }
+        return earliest
     }
 
     /// Returns whether the state store's timer for the given time is tracked by an entry or by ``releasedTimes``.

@@ -15,6 +15,14 @@ struct ProcessHost: ~Copyable, MachineHost {
         case removed
     }
 
+    /// The reason for a call.
+    enum Cause: Equatable {
+        case record
+        case eventTimer
+        /// A timer for the given time on the wall clock.
+        case clockTimer(Int64)
+    }
+
     let emitted = EmittedRecords()
     let alerts = OutputBlock()
     private let jobName: String
@@ -31,7 +39,12 @@ struct ProcessHost: ~Copyable, MachineHost {
     private var key: StateKey?
     private var keyBytes = ByteBuffer()
     private var time: Int64 = 0
-    private var isTimer = false
+    private var cause = Cause.record
+    var watermark: Int64 = WatermarkTracker.none
+
+    /// The injected wall clock, and its latest reading.
+    private let clock: () -> Int64
+    private var clockTime: Int64 = .min
 
     /// The ``MessageMetadata`` that emitted records inherit.
     var metadata: Bytes?
@@ -53,6 +66,11 @@ struct ProcessHost: ~Copyable, MachineHost {
     private var encoding = ByteBuffer()
     private(set) var timers: [Int64] = []
     private(set) var namedChanges = NamedTimerChanges()
+    private(set) var clockTimers: [Int64] = []
+    private(set) var clockChanges = NamedTimerChanges()
+
+    /// Whether the subtask has ever set or restored a clock timer.
+    var usesClockTimers: Bool = false
     private var timersLeft = 0
     private var emittedAtStart = 0
 
@@ -61,8 +79,10 @@ struct ProcessHost: ~Copyable, MachineHost {
         keepsKeys: Bool,
         hasTimers: Bool,
         recordBytesLimit: Int,
-        context: RecordContext
+        context: RecordContext,
+        clock: @escaping () -> Int64
     ) {
+        self.clock = clock
         self.context = context
         self.hasTimers = hasTimers
         self.jobName = jobName
@@ -75,7 +95,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         _ key: StateKey,
         keyEncoding: Bytes?,
         at time: Int64,
-        isTimer: Bool,
+        cause: Cause,
         state: Bytes?,
         timersLeft: Int
     ) {
@@ -83,7 +103,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         self.keyBytes.removeAll()
         if let keyEncoding { self.keyBytes.append(keyEncoding) }
         self.time = time
-        self.isTimer = isTimer
+        self.cause = cause
         self.kept = state
         self.discardChanges()
         self.timersLeft = timersLeft
@@ -94,7 +114,19 @@ struct ProcessHost: ~Copyable, MachineHost {
         self.change = .none
         self.timers.removeAll(keepingCapacity: true)
         self.namedChanges.removeAll()
+        guard self.usesClockTimers else { return }
+        self.clockTimers.removeAll(keepingCapacity: true)
+        self.clockChanges.removeAll()
     }
+
+    /// Returns the time on the wall clock, which never decreases.
+    mutating func readClock() -> Int64 {
+        self.clockTime = max(self.clockTime, self.clock())
+        return self.clockTime
+    }
+
+    /// Whether the call's timers are discarded, because timers after the final watermark could keep firing forever.
+    var discardsTimers: Bool { self.watermark == WatermarkTracker.end && self.cause != .record }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do {
@@ -122,9 +154,13 @@ struct ProcessHost: ~Copyable, MachineHost {
         case .state: return try self.state(at: range, in: &arena)
         case .groupKey: return try self.keyValue(at: range, in: &arena)
         case .setState: try self.setState(unsafe arguments[0], at: range)
-        case .setTimer:
-            try unsafe self.setTimer(arguments[0], name: arguments.count > 1 ? arguments[1] : nil, at: range)
-        case .clearTimer: try self.namedChanges.append(unsafe arguments[0], time: nil, by: builtin, at: range)
+        case .setTimer: try unsafe self.setTimer(arguments, at: range)
+        case .clearTimer: try self.move(unsafe arguments[0], to: nil, isOnClock: false, by: builtin, at: range)
+        case .eventTime: return Value(self.time)
+        case .clockTime: return Value(self.readClock())
+        // The final watermark is limited, so that arithmetic on it does not overflow.
+        case .watermark:
+            return self.watermark == WatermarkTracker.none ? .nil : Value(min(self.watermark, SliceGrid.timeLimit))
         case .alert: try self.alert(unsafe Array(arguments), at: range, in: &arena)
         default: return try unsafe self.context.perform(builtin, arguments, at: range, in: &arena)
         }
@@ -196,7 +232,50 @@ struct ProcessHost: ~Copyable, MachineHost {
         (self.change, self.decodedValue) = (.set, nil)
     }
 
-    private mutating func setTimer(_ value: Value, name: Value?, at range: SourceRange) throws(EvaluationError) {
+    // MARK: Timers
+
+    /// Performs `(set-timer time [name] [:clock flag])`.
+    private mutating func setTimer(
+        _ arguments: UnsafeBufferPointer<Value>,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        let count: Int = arguments.count
+        var isOnClock: Bool = false
+        if count > 2 { isOnClock = try unsafe Self.clockOption(arguments[count - 2], arguments[count - 1], at: range) }
+        guard let time = try self.timerTime(unsafe arguments[0], isOnClock: isOnClock, at: range) else { return }
+        if isOnClock { self.usesClockTimers = true }
+        if count.isMultiple(of: 2) {
+            return try self.move(unsafe arguments[1], to: time, isOnClock: isOnClock, by: .setTimer, at: range)
+        }
+        guard isOnClock ? self.clockTimers.count < ProcessLimits.timers : self.timers.count < self.timersLeft else {
+            throw ProcessLimits.tooManyTimers(at: range)
+        }
+        guard isOnClock else { return self.timers.append(time) }
+        self.clockTimers.append(time)
+        self.clockChanges.range = range
+    }
+
+    private static func clockOption(
+        _ name: Value,
+        _ value: Value,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Bool {
+        guard name.has(.keyword), unsafe name.text.buffer.elementsEqual("clock".utf8) else {
+            let reason = "the only option is :clock; write \(Builtin.setTimer.usage)"
+            throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
+        }
+        guard value.has(.boolean) else {
+            let found = value.tag.typeName
+            throw EvaluationError(
+                .typeMismatch(operation: "set-timer", expected: "true or false for :clock", found: found),
+                at: range
+            )
+        }
+        return value.bits != 0
+    }
+
+    /// Checks the time of a new timer, and returns nil if it is relative to the end of the input.
+    private func timerTime(_ value: Value, isOnClock: Bool, at range: SourceRange) throws(EvaluationError) -> Int64? {
         guard value.has(.integer) else {
             let found = value.tag.typeName
             throw EvaluationError(
@@ -208,23 +287,37 @@ struct ProcessHost: ~Copyable, MachineHost {
             let reason = "this process stage has no on-timer function"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
+        if self.discardsTimers, value.integer > SliceGrid.timeLimit { return nil }
         guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(value.integer) else {
             let reason = "invalid time \(value.integer): expected milliseconds since 1970"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
-        // A timer that is set in `on-timer` must be later than the firing timer, or it could fire forever.
-        guard !self.isTimer || value.integer > self.time else {
-            let reason = "a timer set in on-timer must be later than the timer that is firing (\(self.time))"
+        // A timer that is set in `on-timer` must be later than the firing timer, or it could fire forever. At the end
+        // of the input, clock timers fire before their time, so a time that is derived from the clock may be earlier.
+        let firing: Int64? =
+            switch self.cause {
+            case .eventTimer where !isOnClock: self.time
+            case .clockTimer(let time) where isOnClock && !self.discardsTimers: time
+            default: nil
+            }
+        if let firing, value.integer <= firing {
+            let reason = "a timer set in on-timer must be later than the timer that is firing (\(firing))"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
-        if let name { return try self.namedChanges.append(name, time: value.integer, by: .setTimer, at: range) }
-        guard self.timers.count < self.timersLeft else {
-            let reason =
-                "a key cannot have more than \(ProcessLimits.timers) pending timers; to move a timer, give it a name: "
-                + "(set-timer time :name)"
-            throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
-        }
-        self.timers.append(value.integer)
+        return value.integer
+    }
+
+    /// Sets or clears a named timer, and clears any timer of the other kind that has the same name.
+    private mutating func move(
+        _ name: Value,
+        to time: Int64?,
+        isOnClock: Bool,
+        by builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        try self.namedChanges.append(name, time: isOnClock ? nil : time, by: builtin, at: range)
+        guard self.usesClockTimers else { return }
+        try self.clockChanges.append(name, time: isOnClock ? time : nil, by: builtin, at: range)
     }
 
     // MARK: Alerts
@@ -262,4 +355,11 @@ enum ProcessLimits {
     /// The maximum number of named timers, which are searched linearly.
     static let namedTimers = 1_000
     static let timerNameBytes = 256
+
+    static func tooManyTimers(at range: SourceRange) -> EvaluationError {
+        let reason =
+            "a key cannot have more than \(self.timers) pending timers; to move a timer, give it a name: "
+            + "(set-timer time :name)"
+        return EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
+    }
 }

@@ -19,7 +19,7 @@ extension ProcessStage where Store: ~Copyable {
         if self.named.isStored, try self.fireOverdue(before: time, of: key, stored) { return false }
         self.overdueCount = 0
         self.machine.host.metadata = metadata
-        try self.call(for: key, stored, at: time, record: record) { machine throws(EvaluationError) in
+        try self.call(for: key, stored, at: time, cause: .record, record: record) { machine throws(EvaluationError) in
             let event = try Self.decode(record, in: &machine.workspace.arena)
             _ = try machine.call(onEvent, event)
         }
@@ -76,8 +76,20 @@ extension ProcessStage where Store: ~Copyable {
     }
 
     private mutating func callTimer(at time: Int64, of key: StateKey, _ stored: StoredState?) throws(EngineError) {
+        let name: Bytes? = self.named.take(at: time)
+        try self.callTimer(named: name, .eventTimer, at: time, of: key, stored)
+    }
+
+    /// Calls `on-timer` with the given event time.
+    mutating func callTimer(
+        named name: Bytes?,
+        _ cause: ProcessHost.Cause,
+        at time: Int64,
+        of key: StateKey,
+        _ stored: StoredState?
+    ) throws(EngineError) {
         guard case .process(_, let onTimer, _) = self.operation else { return }
-        let name = self.named.take(at: time)
+        let due: Int64 = if case .clockTimer(let due) = cause { due } else { time }
         if onTimer != nil {
             self.firingCount += 1
         } else {
@@ -86,11 +98,11 @@ extension ProcessStage where Store: ~Copyable {
             }
         }
         self.machine.host.metadata = nil
-        try self.call(for: key, stored, at: time, record: nil) { machine throws(EvaluationError) in
+        try self.call(for: key, stored, at: time, cause: cause, record: nil) { machine throws(EvaluationError) in
             guard let onTimer else { return }
             var value = Value.nil
             if let name { value = try Self.decode(name, in: &machine.workspace.arena) }
-            _ = try machine.call(onTimer, Value(time), value)
+            _ = try machine.call(onTimer, Value(due), value)
         }
     }
 
@@ -116,6 +128,7 @@ extension ProcessStage where Store: ~Copyable {
         for key: StateKey,
         _ stored: StoredState?,
         at time: Int64,
+        cause: ProcessHost.Cause,
         record: Bytes?,
         _ body: (inout Machine<ProcessHost>) throws(EvaluationError) -> Void
     ) throws(EngineError) {
@@ -126,7 +139,7 @@ extension ProcessStage where Store: ~Copyable {
             key,
             keyEncoding: self.encoding(of: key),
             at: time,
-            isTimer: record == nil,
+            cause: cause,
             state: isAlive ? stored?.value : nil,
             timersLeft: onTimer == nil ? 0 : ProcessLimits.timers - self.store.timerCount(of: key)
         )
@@ -146,9 +159,12 @@ extension ProcessStage where Store: ~Copyable {
             // A named timer counts as fired even if its handler failed.
             self.machine.host.discardChanges()
         }
+        if self.machine.host.usesClockTimers, let error = try self.commitClockTimers(of: key, at: time) {
+            try self.reject(key, error, mark, at: time, record.map { [$0] } ?? [])
+            self.machine.host.discardChanges()
+        }
         self.commitDecoded(decoded, of: key, stored?.value)
-        // Timers set after the final watermark are ignored, because they could keep firing forever.
-        let setsTimers = record != nil || self.watermark != WatermarkTracker.end
+        let setsTimers = !self.machine.host.discardsTimers
         let writtenAt = max(stored?.writtenAt ?? time, time)
         guard !self.named.isStored, self.machine.host.namedChanges.isEmpty else {
             return self.commitNamed(key, stored, writtenAt: writtenAt, setsTimers: setsTimers)
@@ -159,29 +175,22 @@ extension ProcessStage where Store: ~Copyable {
         case .set: self.store.setState(of: key, to: self.machine.host.written.bytes, writtenAt: writtenAt)
         }
         guard setsTimers else { return }
-        for timer in self.machine.host.timers { self.addTimer(at: timer, of: key) }
-    }
-
-    @inline(__always)
-    private mutating func addTimer(at time: Int64, of key: StateKey) {
-        self.store.addTimer(at: time, of: key)
-        if time <= self.watermark { self.hasDueTimer = true }
+        for timer in self.machine.host.timers {
+            self.store.addTimer(at: timer, of: key)
+            if timer <= self.watermark { self.hasDueTimer = true }
+        }
     }
 
     /// Applies a call's changes to a key that has named timers or is setting one.
     private mutating func commitNamed(_ key: StateKey, _ stored: StoredState?, writtenAt: Int64, setsTimers: Bool) {
-        for time in self.machine.host.timers where setsTimers {
-            self.addTimer(at: time, of: key)
-            self.named.noteUnnamed(at: time)
-        }
-        for index in 0..<self.machine.host.namedChanges.count {
-            let (name, time) = self.machine.host.namedChanges[index]
-            self.named.clear(name)
-            guard let time, setsTimers else { continue }
-            let count = self.store.timerCount(of: key)
-            self.addTimer(at: time, of: key)
-            self.named.set(name, at: time, isTimeTaken: self.store.timerCount(of: key) == count)
-        }
+        let earliest: Int64 = self.named.apply(
+            self.machine.host.timers,
+            self.machine.host.namedChanges,
+            setsTimers: setsTimers,
+            of: key,
+            in: &self.store
+        )
+        if earliest != .max, earliest <= self.watermark { self.hasDueTimer = true }
         let state: StoredState? =
             switch self.machine.host.change {
             case .none: stored

@@ -241,7 +241,7 @@ extension ProcessStage where Store: ~Copyable {
             key,
             keyEncoding: self.encoding(of: key),
             at: time,
-            isTimer: false,
+            cause: .record,
             state: nil,
             timersLeft: 0
         )

@@ -219,7 +219,8 @@ extension ProcessStage where Store: ~Copyable {
             let rows = try self.joinStore?.freeze(checkpoint, firstIndex: 1)
             let keys = if let rows { rows } else { try self.pieces.freeze(&self.store, checkpoint, firstIndex: 1) }
             let keyCount = self.storeMetrics.keyCount
-            return StageSnapshot(pieces: [stage] + keys, keyCount: keyCount, watermark: self.watermark)
+            let timers: [StatePiece] = try self.clockTimers?.freeze(checkpoint, firstIndex: 2) ?? []
+            return StageSnapshot(pieces: [stage] + keys + timers, keyCount: keyCount, watermark: self.watermark)
         } catch {
             throw .spill(error)
         }
@@ -228,6 +229,7 @@ extension ProcessStage where Store: ~Copyable {
     /// Releases the snapshot of a checkpoint that has completed or been aborted.
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.pieces.settle(checkpoint, isStored: isStored)
+        self.clockTimers?.pieces.settle(checkpoint, isStored: isStored)
         self.joinStore?.settle(checkpoint, isStored: isStored)
     }
 
@@ -242,8 +244,13 @@ extension ProcessStage where Store: ~Copyable {
     package mutating func restore(_ snapshot: [UInt8]) throws(EngineError) {
         try StateReader.read(snapshot, of: "keys") { bytes in
             do {
-                let hasMagic = bytes.count >= 4 && bytes.littleEndian(UInt32.self, at: 0) == ProcessSnapshot.magic
-                if let joinStore = self.joinStore, !hasMagic { return try joinStore.restore(snapshot) }
+                let magic: UInt32? = bytes.count >= 4 ? bytes.littleEndian(UInt32.self, at: 0) : nil
+                if let joinStore = self.joinStore, magic != ProcessSnapshot.magic {
+                    return try joinStore.restore(snapshot)
+                }
+                if magic == ClockTimers.magic {
+                    return try self.openClockTimers().restore(bytes, subtask: self.subtask, of: self.routing)
+                }
                 try self.read(bytes)
                 self.pieces.restoredBytes += bytes.count
             } catch let error as SpillError {
@@ -261,6 +268,7 @@ extension ProcessStage where Store: ~Copyable {
             for piece in pieces where piece.name == KeyedPieces.name {
                 try self.pieces.noteStored(piece.id, keyCount: piece.keyCount, in: &self.store)
             }
+            try self.clockTimers?.finishRestoring(keeping: pieces)
         } catch {
             throw .spill(error)
         }
@@ -294,12 +302,16 @@ extension ProcessStage where Store: ~Copyable {
 
     private mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws {
         if case .join(let operation) = self.operation { return try self.migrate(entry, operation) }
-        try self.store.fetch(entry.key)
-        if replacing { self.store.removeAll(of: entry.key) }
-        if let state = entry.state {
-            self.store.setState(of: entry.key, to: state.value, writtenAt: state.writtenAt)
-        }
-        for time in entry.times { self.store.addTimer(at: time, of: entry.key) }
-        try self.store.relieve()
+        try self.store.restore(entry, replacing: replacing)
+    }
+}
+
+extension KeyedStateStore where Self: ~Copyable {
+    mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws(SpillError) {
+        try self.fetch(entry.key)
+        if replacing { self.removeAll(of: entry.key) }
+        if let state = entry.state { self.setState(of: entry.key, to: state.value, writtenAt: state.writtenAt) }
+        for time in entry.times { self.addTimer(at: time, of: entry.key) }
+        try self.relieve()
     }
 }

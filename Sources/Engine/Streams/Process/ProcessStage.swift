@@ -26,13 +26,16 @@ struct ProcessSettings: Sendable {
 
     /// The memory for the state of one subtask.
     var stateBytes: Int = 64 << 20
+
+    /// The destination for clock timers that do not fit in memory.
+    var clockSpill: KeyedSpill?
 }
 
 /// One subtask of a keyed stage, which processes records in arrival order and fires timers as event time advances.
 ///
 /// ## Call sequence
-/// Call `receive` and `advance` in any order. After each of them, call `step` until it returns false. Drain
-/// ``emitted`` and ``alerts`` between steps.
+/// Call `receive`, `advance` and `pollClock` in any order. After `receive` and `advance`, call `step` until it returns
+/// false. Drain ``emitted`` and ``alerts`` between steps.
 package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let operation: ProcessOperation
     private let policy: RecordPolicy
@@ -46,7 +49,13 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let joinStore: (any JoinStore)?
     let routing: Routing
     let subtask: Int
-    private(set) var watermark = WatermarkTracker.none
+    private(set) var watermark: Int64 {
+        get { self.machine.host.watermark }
+        set { self.machine.host.watermark = newValue }
+    }
+
+    /// The timers on the wall clock, or nil until the first one is set or restored.
+    var clockTimers: ClockTimers?
 
     /// The batch that is being processed.
     ///
@@ -143,8 +152,8 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         if let joinStore = self.joinStore { return joinStore.metrics }
         return StoreMetrics(
             keyCount: self.store.keyCount,
-            memoryBytes: self.store.bytes + self.decoded.byteCount,
-            diskBytes: self.store.diskBytes,
+            memoryBytes: self.store.bytes + self.decoded.byteCount + (self.clockTimers?.store.bytes ?? 0),
+            diskBytes: self.store.diskBytes + (self.clockTimers?.store.diskBytes ?? 0),
             spills: self.store.spills
         )
     }
@@ -174,7 +183,10 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// Advances the watermark.
     ///
     /// Subsequent calls to ``step()`` fire the timers that are due.
-    package mutating func advance(to watermark: Int64) { self.watermark = max(self.watermark, watermark) }
+    package mutating func advance(to watermark: Int64) {
+        if watermark == WatermarkTracker.end { self.clockTimers?.beginRound(upTo: .max, watermark: self.watermark) }
+        self.watermark = max(self.watermark, watermark)
+    }
 
     /// Restores the watermark from a checkpoint.
     ///
@@ -189,6 +201,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// - Returns: False if there is nothing left to do.
     package mutating func step() throws(EngineError) -> Bool {
         if self.decoded.isStale { try self.storeDecoded() }
+        if self.clockTimers != nil, try self.fireSomeOnClock() { return true }
         if self.hasDueTimer, try self.fireSome() { return true }
         self.hasDueTimer = false
         if let batch = self.batch {

@@ -194,6 +194,7 @@ extension ProcessStage where Store == TieredStateStore {
     /// Frees the memory above a limit that has been lowered; the stage must be between two batches.
     package mutating func shrink() throws(EngineError) {
         try self.spilling { store throws(SpillError) in try store.shrink() }
+        do { try self.clockTimers?.store.shrink() } catch { throw .spill(error) }
     }
 }
 

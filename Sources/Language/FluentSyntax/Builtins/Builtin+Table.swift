@@ -199,7 +199,11 @@ extension Builtin {
         case .pane: Row("pane", 0...0, "", .operator, .reads, .only(.window), .never)
         case .state: Row("state", 0...0, "", .operator, .reads, .only(.state), .never)
         case .setState: Row("set-state", 1...1, "value", .operator, .writes, .only(.stateChange), .never)
-        case .setTimer: Row("set-timer", 1...2, "time [name]", .operator, .writes, .only(.stateChange), .never)
+        case .setTimer:
+            Row("set-timer", 1...4, "time [name] [:clock true]", .operator, .writes, .only(.stateChange), .never)
+        case .eventTime: Row("event-time", 0...0, "", .operator, .reads, .only(.stateChange), .never)
+        case .watermark: Row("watermark", 0...0, "", .operator, .reads, .only(.stateChange), .never)
+        case .clockTime: Row("clock-time", 0...0, "", .operator, .reads, .only(.stateChange), .never)
         case .clearTimer: Row("clear-timer", 1...1, "name", .operator, .writes, .only(.stateChange), .never)
         case .groupKey: Row("key", 0...0, "", .operator, .reads, .only(.state), .never)
         case .lookup: Row("lookup", 2...3, "table key [default]", .operator, .reads, .only(.lookup), .never)

@@ -272,6 +272,9 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case variance
     case incrementJobCounter
     case jobCounters
+    case eventTime
+    case watermark
+    case clockTime
 }
 
 extension Builtin {

@@ -41,6 +41,7 @@ extension Lowering {
         if ConnectorName(rawValue: word) != nil { return self.lowerConnector(items, range: range) }
         if let setting = StreamSetting(rawValue: word) { return self.lowerSetting(setting, items, range: range) }
         if let form = DataForm(rawValue: word) { return self.lowerDataForm(form, items, range: range) }
+        if word == Builtin.setTimer.name { self.checkTimerOptions(items) }
         if let builtin = Builtin(name: word) { return self.lowerBuiltin(builtin, items, range: range) }
         if self.addedConnectors.contains(word) { return self.lowerConnector(items, range: range) }
         if word == StoreConnector.changes.rawValue { return self.lowerChanges(items, range: range) }

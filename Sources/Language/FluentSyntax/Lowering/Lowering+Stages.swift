@@ -123,6 +123,17 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: []), range: range)
     }
 
+    /// Reports arguments of `set-timer` that follow the time and the name, and are not the option `:clock`.
+    mutating func checkTimerOptions(_ items: [SyntaxNode]) {
+        guard (4...5).contains(items.count), items[items.count - 2].keywordName != "clock" else { return }
+        self.diagnostics.error(
+            "argument-count",
+            "set-timer takes a time, an optional name and the option :clock",
+            help: "write \(Builtin.setTimer.usage)",
+            at: items[items.count - 2].range
+        )
+    }
+
     /// Lowers `(emit record)` in a function with keyed state.
     ///
     /// The record is passed on unchanged.

@@ -117,7 +117,16 @@ struct KeyedOperator: StageOperator, ~Copyable {
     private var isTimePending = false
     private var isIdle = false
 
-    init(_ stage: consuming KeyedStage, _ restoring: RestoringKeys?, _ output: any KeyedOutput) {
+    private let nonFinal: NonFinalCheckpoint
+    private var lastCheckpoint: Int64 = .min
+
+    init(
+        _ stage: consuming KeyedStage,
+        _ restoring: RestoringKeys?,
+        _ output: any KeyedOutput,
+        _ nonFinal: NonFinalCheckpoint
+    ) {
+        self.nonFinal = nonFinal
         self.stage = stage
         self.restoring = restoring
         self.output = output
@@ -177,7 +186,16 @@ struct KeyedOperator: StageOperator, ~Copyable {
         if !self.hasOpenRecords { self.stage.emitted.removeAll() }
     }
 
-    func tidy() -> Bool { false }
+    /// Starts firing the clock timers that are due.
+    ///
+    /// The runner's ticks wake the thread, so this is also called while there is no input.
+    mutating func tidy() throws(EngineError) -> Bool {
+        // A timer that fired after the final checkpoint would fire again in the next run.
+        guard self.lastCheckpoint <= self.nonFinal.number, try self.stage.pollClock() else { return false }
+        // Repeating the watermark flushes the timers' records to the next stage.
+        self.isTimePending = true
+        return true
+    }
 
     mutating func shrink() throws(EngineError) { try self.stage.shrink() }
 
@@ -197,7 +215,10 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     var waitingRecords: [UInt8]? { self.stage.waitingRecords(asOfChannel: 0) }
 
-    mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot { try self.stage.freeze(checkpoint) }
+    mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
+        self.lastCheckpoint = checkpoint
+        return try self.stage.freeze(checkpoint)
+    }
 
     mutating func settle(_ checkpoint: Int64, isStored: Bool) { self.stage.settle(checkpoint, isStored: isStored) }
 

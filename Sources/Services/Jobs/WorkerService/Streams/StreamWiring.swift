@@ -34,3 +34,12 @@ final class UnalignedBarrier: Sendable {
     /// It is still pending for a subtask whose last checkpoint has a lower number.
     var checkpoint: Int64 { self.number.load(ordering: .acquiring) }
 }
+
+/// A shared, thread-safe reference to the number of the latest checkpoint after which the stream keeps running.
+final class NonFinalCheckpoint: Sendable {
+    private let latest = Atomic<Int64>(.min)
+
+    func set(_ checkpoint: Int64) { self.latest.store(checkpoint, ordering: .releasing) }
+
+    var number: Int64 { self.latest.load(ordering: .acquiring) }
+}

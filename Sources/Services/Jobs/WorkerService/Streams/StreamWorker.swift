@@ -125,6 +125,7 @@ package final class StreamWorker: StreamExecution {
     private let outcomes: [[Mailbox<CheckpointOutcome>]]
     let board: SourceBoard
     private let unaligned = UnalignedBarrier()
+    private let nonFinal = NonFinalCheckpoint()
 
     /// Creates a worker.
     ///
@@ -167,6 +168,7 @@ package final class StreamWorker: StreamExecution {
     }
 
     package func post(_ message: StreamMessageToSource, to source: Int) {
+        if case .checkpoint(let number, isLast: false) = message { self.nonFinal.set(number) }
         self.mailboxes[source - self.subtasks.lowerBound].post(message)
     }
 
@@ -306,6 +308,8 @@ package final class StreamWorker: StreamExecution {
                 disk: LocalDisk(),
                 directory: self.endpoints.cold?.directory
             )
+        } clock: {
+            SystemWallClock().millisecondsSince1970
         }
         let restoring = try self.restore(&stage, number, index)
         var outlets = SinkWriters(self.wakeup(index))
@@ -317,7 +321,7 @@ package final class StreamWorker: StreamExecution {
         } catch {
             throw .connector(error)
         }
-        return self.makeSubtask(number, index, KeyedOperator(stage, restoring, output), outlets)
+        return self.makeSubtask(number, index, KeyedOperator(stage, restoring, output, self.nonFinal), outlets)
     }
 
     private func makeWindows(
