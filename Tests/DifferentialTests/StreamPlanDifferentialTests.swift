@@ -193,7 +193,7 @@ extension WindowAggregate.Function {
         case .min: .min
         case .max: .max
         case .mean: .mean
-        case .countDistinctApproximate, .first, .last, .collect, .top, .leading, .quantile: nil
+        case .countDistinctApproximate, .first, .last, .collect, .top, .leading, .quantile, .accumulate: nil
         }
     }
 }

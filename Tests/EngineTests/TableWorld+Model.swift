@@ -31,6 +31,7 @@ extension TableWorld {
         case .top(let limit): return [Self.shown(Array(Self.sorted(values).reversed().prefix(limit)))]
         case .quantile(let share): return [Self.quantile(share, of: values)]
         case .leading: preconditionFailure("the model does not generate a top stage")
+        case .accumulate: preconditionFailure("the model generates only built-in aggregates")
         }
     }
 

@@ -31,12 +31,12 @@ struct CompiledWindow: Sendable {
 
     init(
         _ window: StreamGraph.Window,
-        _ timeZones: TimeZones,
+        _ limits: MachineLimits,
         at range: SourceRange,
         kernelsEnabled: Bool,
         _ compiler: inout ProgramCompiler
     ) throws(CompilationError) {
-        self.windows = try StreamWindows(window, timeZones, at: range)
+        self.windows = try StreamWindows(window, limits, at: range)
         switch window.reduce {
         case .general(let closure):
             self.call = .general(try compiler.add(closure.discardingResult))

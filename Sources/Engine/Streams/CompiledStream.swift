@@ -88,7 +88,7 @@ package final class CompiledStream: Sendable {
                 .window(
                     try CompiledWindow(
                         window,
-                        limits.timeZones,
+                        limits,
                         at: stage.range,
                         kernelsEnabled: kernelsEnabled,
                         &compiler
@@ -402,7 +402,9 @@ extension StreamWindows {
         }
         for column in self.layout.results {
             let place = column.aggregate.column.map { " of value \($0)" } ?? ""
-            parts.append("\(column.aggregate.function)\(column.aggregate.input.map { " of \($0)" } ?? place)")
+            let accumulator = column.aggregate.accumulator.map { "accumulate #\(String($0.fingerprint, radix: 16))" }
+            let function = accumulator ?? "\(column.aggregate.function)"
+            parts.append("\(function)\(column.aggregate.input.map { " of \($0)" } ?? place)")
         }
         return parts.joined(separator: ", ")
     }

@@ -36,15 +36,15 @@ package struct StreamWindows: Sendable {
     /// Whether windows can fire before their end.
     var firesEarly: Bool { self.trigger.earlyCount != nil || self.trigger.earlyMilliseconds != nil }
 
-    /// Creates the configuration, or throws if the window's time zone is unknown.
-    init(_ planned: StreamGraph.Window, _ timeZones: TimeZones, at range: SourceRange) throws(CompilationError) {
+    /// Creates the configuration, or throws if the window's time zone is unknown or an aggregate cannot be compiled.
+    init(_ planned: StreamGraph.Window, _ limits: MachineLimits, at range: SourceRange) throws(CompilationError) {
         let (window, reduce, trigger) = (planned.specification, planned.reduce, planned.trigger)
         let firesEarly = trigger.earlyCount != nil || trigger.earlyMilliseconds != nil
         let isOneSlice = window == .global && !firesEarly
         self.kind =
             switch window {
             case .tumbling(let size, let offset): .sliced(SliceGrid(size: size, slide: size, offset: offset))
-            case .clock(let window): .sliced(try window.grid(timeZones, at: range))
+            case .clock(let window): .sliced(try window.grid(limits.timeZones, at: range))
             case .sliding(let size, let slide): .sliced(SliceGrid(size: size, slide: slide))
             case .session(let gap): .session(gap: gap)
             case .count(let count, let slide): .count(count: count, slide: slide)
@@ -55,7 +55,12 @@ package struct StreamWindows: Sendable {
             self.layout = WindowLayout(WindowLayout.values.columns.map(\.aggregate), keepsSpan: isOneSlice)
             self.takesAggregates = false
         case .aggregates(let aggregates, _):
-            self.layout = WindowLayout(aggregates, keepsSpan: isOneSlice)
+            var layout = WindowLayout(aggregates, keepsSpan: isOneSlice)
+            for aggregate in aggregates {
+                guard let accumulator = aggregate.accumulator else { continue }
+                layout.accumulators.append(try CompiledAccumulator(accumulator, limits, at: aggregate.range))
+            }
+            self.layout = layout
             self.takesAggregates = true
         }
         self.allowedLateness = planned.allowedLateness

@@ -22,7 +22,7 @@ package struct ProcessorForm: Sendable {
 
         /// Whether the aggregate has an input, which is a field or a function applied to each record.
         ///
-        /// Only `count` may omit the input.
+        /// Only `count` and `accumulate` may omit the input, and `pane` has none.
         package let hasInput: Bool
 
         /// The source range of the call.
@@ -128,12 +128,17 @@ package struct ProcessorForm: Sendable {
     /// Returns the internal option name that stores the numeric parameter of `top` or `quantile`.
     package static func parameterOption(_ index: Int) -> String { "parameter \(index)" }
 
+    /// Returns the internal option name that stores a part of an `accumulate`.
+    package static func accumulatorOption(_ index: Int, _ part: AccumulatorPart) -> String {
+        "\(part == .initial ? "initial" : "accumulator") \(index) \(part.rawValue)"
+    }
+
     /// Returns whether the option was generated from a clause rather than written as `:name value`.
     package static func isClause(_ option: String) -> Bool { option == Self.windowOption || option.contains(" ") }
 
     /// Returns whether the option holds a job function that is called for its return value.
     package static func isFunction(_ option: String) -> Bool {
-        ["step ", "key ", "input "].contains { option.hasPrefix($0) }
+        ["step ", "key ", "input ", "accumulator "].contains { option.hasPrefix($0) }
             || option.hasPrefix("stage ") && (option.contains(" key ") || option.hasSuffix(" \(Join.functionOption)"))
     }
 
@@ -160,6 +165,26 @@ package struct ProcessorForm: Sendable {
     }
 }
 
+/// An option of `accumulate`, the aggregate that a program defines.
+package enum AccumulatorPart: String, CaseIterable, Sendable {
+    case initial
+    case add
+    case merge
+    case result
+
+    /// The number of parameters, if the part is a function.
+    package var parameterCount: Int { self == .result ? 1 : 2 }
+
+    package var usage: String {
+        switch self {
+        case .initial: "VALUE"
+        case .add: "(lambda (total value) …)"
+        case .merge: "(lambda (total other) …)"
+        case .result: "(lambda (total) …)"
+        }
+    }
+}
+
 /// The aggregate functions that an `aggregate` clause supports.
 package enum AggregateName: String, CaseIterable, Sendable {
     case count
@@ -174,6 +199,9 @@ package enum AggregateName: String, CaseIterable, Sendable {
     case collect
     case top
     case quantile
+    case accumulate
+    /// The sequence number of a window's result, which has no state.
+    case pane
 
     /// The maximum number of values that `top` keeps.
     package static let topLimit: Int64 = 10_000
@@ -186,6 +214,8 @@ package enum AggregateName: String, CaseIterable, Sendable {
         case .count: "(count) or (count :field)"
         case .top: "(top 10 :field)"
         case .quantile: "(quantile 0.95 :field)"
+        case .accumulate: "(accumulate [:field] :initial VALUE :add F :merge F [:result F])"
+        case .pane: "(pane)"
         case .countDistinct, .countDistinctApproximate, .sum, .min, .max, .mean, .first, .last, .collect:
             "(\(self.rawValue) :field)"
         }

@@ -73,7 +73,7 @@ struct RollingWindow: ~Copyable {
             case .distinct(let set):
                 parts.append(.distinct(offset, set: set))
                 offset += 2
-            case .number, .ordered, .chain, .ranked, .sketch, .span:
+            case .number, .ordered, .chain, .ranked, .log, .sketch, .span:
                 parts.append(.gathered)
             }
         }

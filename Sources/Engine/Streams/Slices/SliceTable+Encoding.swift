@@ -11,6 +11,7 @@ internal import WireFormat
 /// | number   | u8 0: empty; 1: i64 integer, u64 number of values; 2: u32 length, an ``AggregateState``    |
 /// | ordered  | u8 0: empty; 1: i64 time, u32 length, encoded value                                        |
 /// | chain    | u32 number of values, each u32 length, encoded value; ranked states are the same           |
+/// | log      | u32 length, an ``AccumulatorLog``                                                          |
 /// | distinct | u32 number of values, each u8 1 for text, u32 length, text or key encoding                 |
 /// | sketch   | u8 0: empty; 1: the registers                                                              |
 /// | span     | i64 earliest, i64 latest time                                                              |
@@ -39,6 +40,9 @@ extension SliceTable {
                 unsafe buffer.append(littleEndian: UInt32(words[2]))
                 var chain = unsafe ValueChain(address: UInt(words[0]))
                 while let value = chain.next() { Self.append(value, to: &buffer) }
+            case .log:
+                unsafe buffer.append(littleEndian: UInt32(words[1]))
+                if let log = unsafe AccumulatorLog(words) { buffer.append(log.bytes) }
             case .distinct(let number):
                 unsafe buffer.append(littleEndian: UInt32(words[0]))
                 unsafe self.encodeDistinct(self.distincts[number], from: words[2], into: &buffer)
@@ -232,6 +236,11 @@ extension SliceTable {
             case .ranked(let limit):
                 for _ in 0..<(try reader.number(UInt32.self)) {
                     unsafe self.appendRanked(try reader.bytes(), to: words, limit: limit)
+                }
+            case .log(let number):
+                var log = try AccumulatorLog(validating: try reader.bytes())
+                while let entry = log.next() {
+                    unsafe self.log(entry.kind, entry.bytes, in: words, accumulator: number)
                 }
             case .span:
                 let (first, last) = (try reader.number(Int64.self), try reader.number(Int64.self))

@@ -74,6 +74,11 @@ extension SliceTable {
             case .ranked(let limit):
                 var chain = unsafe ValueChain(address: UInt(theirs[0]))
                 while let value = chain.next() { unsafe self.appendRanked(value, to: words, limit: limit) }
+            case .log(let number):
+                guard var log = unsafe AccumulatorLog(theirs) else { continue }
+                while let entry = log.next() {
+                    unsafe self.log(entry.kind, entry.bytes, in: words, accumulator: number)
+                }
             case .span: unsafe Self.mergeSpan(theirs, into: words)
             case .distinct(let number):
                 guard unsafe theirs[2] > 0 else { continue }

@@ -148,6 +148,11 @@ struct SliceTable: ~Copyable {
         case .ranked(let limit):
             guard !Self.isSkipped(value, column) else { return }
             unsafe self.addRanked(value, encoding, to: words, limit: limit)
+        case .log(let number):
+            guard !Self.isSkipped(value, column) else { return }
+            self.withEncoding(value, encoding) { table, bytes in
+                unsafe table.log(.value, bytes, in: words, accumulator: number)
+            }
         case .span: unsafe Self.addSpan(from: time, to: time, to: words)
         case .distinct(let number):
             guard !Self.isSkipped(value, column) else { return }

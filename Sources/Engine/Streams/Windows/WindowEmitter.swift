@@ -225,6 +225,7 @@ extension SliceTable {
             return unsafe try Self.decoded(Self.value(at: node), column, in: &arena)
         case .number: return try unsafe Self.number(words, column, in: &arena)
         case .chain, .ranked: return try unsafe Self.list(words, column, in: &arena)
+        case .log(let number): return try unsafe self.layout.accumulators[number].result(AccumulatorLog(words), &arena)
         case .span: return .nil
         }
     }

@@ -12,6 +12,7 @@ package import JobPlan
 /// | ordered  | time, address of a value                                 | `first`, `last`                 |
 /// | chain    | address of the first value, address of the last, count   | `collect`, `quantile`           |
 /// | ranked   | see ``SliceTable/addRanked(_:_:to:limit:)``              | `top`                           |
+/// | log      | address of an ``AccumulatorLog``, its size, its capacity | `accumulate`                    |
 /// | distinct | number of values, number of the key, newest value        | `count-distinct`                |
 /// | sketch   | address of the registers                                 | `count-distinct-approx`         |
 /// | span     | whether it is set, earliest time, latest time            | a global window                 |
@@ -27,6 +28,8 @@ package struct WindowLayout: Sendable {
         case ranked(Int)
         /// A distinct count that uses the table's distinct-value set with the given index.
         case distinct(Int)
+        /// An ``AccumulatorLog`` for the accumulator with the given index.
+        case log(Int)
         case sketch
         case span
     }
@@ -45,6 +48,9 @@ package struct WindowLayout: Sendable {
     let span: Column?
     let wordCount: Int
     let distinctCount: Int
+
+    /// The functions of the `accumulate` columns, in their order.
+    var accumulators: [CompiledAccumulator] = []
 
     /// Whether any aggregate depends on the event times of records.
     let needsTimes: Bool
@@ -81,6 +87,8 @@ package struct WindowLayout: Sendable {
                 distinctCount += 1
             case .countDistinctApproximate:
                 storage = .sketch
+            case .accumulate:
+                storage = .log(columns.count { $0.aggregate.accumulator != nil })
             }
             columns.append(Column(aggregate: aggregate, storage: storage, offset: offset))
             offset += Self.wordCount(of: storage)
@@ -110,7 +118,7 @@ package struct WindowLayout: Sendable {
         switch storage {
         case .counter, .sketch: 1
         case .ordered: 2
-        case .number, .chain, .distinct, .span: 3
+        case .number, .chain, .log, .distinct, .span: 3
         case .ranked: 5
         }
     }

@@ -185,6 +185,7 @@ extension Lowering {
         self.reportRepeatedFields(keys.names, reserved: reserved)
         let taken = keys.names.map(\.name) + reserved
         guard let aggregates = self.lowerAggregates(group[2], taken: taken, &options) else { return nil }
+        self.checkWindowAggregates(aggregates, hasWindow: !reserved.isEmpty)
         return ProcessorForm(
             steps: clauses.steps,
             stages: clauses.stages,
@@ -304,8 +305,9 @@ extension Lowering {
             )
             return nil
         }
+        if function == .accumulate { return self.lowerAccumulate(pair, parts.dropFirst(), at: index, &options) }
         let count = parts.count - 1
-        let needed = function.takesParameter ? 2 : 1
+        let needed = function.takesParameter ? 2 : function == .pane ? 0 : 1
         guard count == needed || function == .count && count == 0 else {
             self.diagnostics.error(
                 "argument-count",
@@ -316,17 +318,67 @@ extension Lowering {
             return nil
         }
         if function.takesParameter { self.lowerParameter(parts[1], of: function, at: index, &options) }
-        if count > 0, let input = parts.last {
-            let value = self.lowerJobFunction(input)
-            self.checkJobFunction(head, value, .field)
-            options.append(JobForm.Option(name: ProcessorForm.inputOption(index), value: value))
-        }
+        if count > 0, let input = parts.last { self.lowerInput(input, of: function, at: index, &options) }
         return ProcessorForm.Aggregate(
             name: pair.name,
             function: function,
             hasInput: count > 0,
             range: pair.value.range
         )
+    }
+
+    /// Lowers the arguments of `(accumulate [INPUT] :initial VALUE :add F :merge F [:result F])`.
+    private mutating func lowerAccumulate(
+        _ pair: WrittenOption,
+        _ arguments: ArraySlice<SyntaxNode>,
+        at index: Int,
+        _ options: inout [JobForm.Option]
+    ) -> ProcessorForm.Aggregate? {
+        let (function, range) = (AggregateName.accumulate, pair.value.range)
+        // The input may be a keyword, so only the number of arguments distinguishes it from an option.
+        let input: SyntaxNode? = arguments.count.isMultiple(of: 2) ? nil : arguments.first
+        if let input { self.lowerInput(input, of: function, at: index, &options) }
+        var missing: [AccumulatorPart] = [.initial, .add, .merge]
+        for option in self.optionPairs(arguments.dropFirst(input == nil ? 0 : 1), of: function.rawValue) {
+            guard let part = AccumulatorPart(rawValue: option.name) else {
+                let names: [String] = AccumulatorPart.allCases.map(\.rawValue)
+                self.reportUnknownOption(option, of: function.rawValue, among: names)
+                return nil
+            }
+            missing.removeAll { $0 == part }
+            let value: Expression = part == .initial ? self.lower(option.value) : self.lowerJobFunction(option.value)
+            let shape = FunctionShape(counts: part.parameterCount...part.parameterCount, usage: part.usage)
+            if part != .initial { self.checkJobFunction(":" + option.name, value, shape) }
+            options.append(JobForm.Option(name: ProcessorForm.accumulatorOption(index, part), value: value))
+        }
+        if let part = missing.first {
+            let help = "add :\(part.rawValue) \(part.usage)"
+            self.diagnostics.error("malformed-form", "accumulate needs :\(part.rawValue)", help: help, at: range)
+            return nil
+        }
+        return ProcessorForm.Aggregate(name: pair.name, function: function, hasInput: input != nil, range: range)
+    }
+
+    private mutating func checkWindowAggregates(_ aggregates: [ProcessorForm.Aggregate], hasWindow: Bool) {
+        if !hasWindow, let found = aggregates.first(where: { $0.function == .pane || $0.function == .accumulate }) {
+            let message = "the aggregate \(found.function.rawValue) needs a window"
+            let help = "to aggregate all records, write (window (global-window) (group-by …))"
+            self.diagnostics.error("malformed-form", message, help: help, at: found.range)
+        } else if let first = aggregates.first, aggregates.allSatisfy({ $0.function == .pane }) {
+            let message = "pane cannot be the only aggregate of a window"
+            self.diagnostics.error("malformed-form", message, help: "add :records (count)", at: first.range)
+        }
+    }
+
+    private mutating func lowerInput(
+        _ node: SyntaxNode,
+        of function: AggregateName,
+        at index: Int,
+        _ options: inout [JobForm.Option]
+    ) {
+        let value = self.lowerJobFunction(node)
+        self.checkJobFunction(function.rawValue, value, .field)
+        options.append(JobForm.Option(name: ProcessorForm.inputOption(index), value: value))
     }
 
     private mutating func lowerParameter(

@@ -319,6 +319,7 @@ extension WindowAggregate.Function {
         case .first: "first"
         case .last: "last"
         case .collect: "collect"
+        case .accumulate: "accumulate"
         case .top(let count), .leading(let count, _): "top \(count)"
         case .quantile(let fraction): "quantile \(fraction)"
         }

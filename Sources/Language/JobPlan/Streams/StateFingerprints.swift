@@ -46,6 +46,15 @@ struct StateFingerprints {
         return self.hash(texts.joined(separator: "\n"))
     }
 
+    /// Returns one hash of the functions' code and of everything that they depend on.
+    static func whole(_ functions: [Closure], parameters: [String: String]) -> UInt64 {
+        let texts: [String] = functions.map { function in
+            let dependencies = self.of([function], parameters: parameters).map { "\($0.key) \($0.value)" }
+            return ([self.text(of: function.lambda)] + dependencies.sorted()).joined(separator: " ")
+        }
+        return self.hash(texts.joined(separator: "\n"))
+    }
+
     private init(parameters: [String: String], pending: [(closure: Closure, outer: [String: Constant])]) {
         self.parameters = parameters
         self.pending = pending

@@ -235,6 +235,7 @@ package struct WindowAggregate: Hashable, Sendable {
         case leading(Int, descending: [Bool])
         /// The given quantile, expressed as a fraction from 0 to 1.
         case quantile(Double)
+        indirect case accumulate(Accumulator)
     }
 
     package let function: Function

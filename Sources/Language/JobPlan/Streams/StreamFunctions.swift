@@ -70,9 +70,10 @@ extension JobOptionReader {
         let keys = keyOptions.compactMap { self.recordFunction($0, label: "group-by") }
         let names = self.fieldNames(of: form, keyOptions, reserved: reserved)
         var aggregates: [StreamProcessing.Aggregate] = []
-        for (index, aggregate) in form.aggregates.enumerated() {
+        for (index, aggregate) in form.aggregates.enumerated() where aggregate.function != .pane {
             let option = ProcessorForm.inputOption(index)
-            let input = aggregate.hasInput ? self.recordFunction(option, label: aggregate.function.rawValue) : nil
+            var input = aggregate.hasInput ? self.recordFunction(option, label: aggregate.function.rawValue) : nil
+            if aggregate.function == .accumulate { input = input ?? .identity(at: aggregate.range) }
             guard let function = self.function(of: aggregate, at: index) else { continue }
             aggregates.append(
                 StreamProcessing.Aggregate(
@@ -89,6 +90,7 @@ extension JobOptionReader {
             stages: stages,
             group: RecordGroup(keys: zip(names, keys).map { ($0, $1) }, isList: form.hasKeyList),
             aggregates: aggregates,
+            paneFields: form.aggregates.enumerated().filter { $1.function == .pane }.map { ($1.name, $0) },
             range: self.range
         )
     }
@@ -115,6 +117,7 @@ extension JobOptionReader {
         of aggregate: ProcessorForm.Aggregate,
         at index: Int
     ) -> WindowAggregate.Function? {
+        if aggregate.function == .accumulate { return self.accumulator(at: index).map { .accumulate($0) } }
         let option = ProcessorForm.parameterOption(index)
         let parameter = self.values[option] ?? .nil
         if let problem = aggregate.function.problem(withParameter: parameter) {
@@ -173,6 +176,7 @@ extension WindowAggregate.Function {
         case .first: self = .first
         case .last: self = .last
         case .collect: self = .collect
+        case .accumulate, .pane: preconditionFailure("the aggregate is not a built-in function")
         case .top:
             guard case .integer(let count) = parameter else {
                 preconditionFailure("the parameter must have been validated")

@@ -119,7 +119,10 @@ extension WindowReduce {
             return .general(result.closure)
         case .aggregates(let aggregates, let result):
             // The planner generated this function, so its rewrites are not reported.
-            return .aggregates(aggregates, result: Inliner.inlined(result, role: "reduce", in: context).closure)
+            return .aggregates(
+                aggregates.map { $0.inlined(parameters: parameters) },
+                result: Inliner.inlined(result, role: "reduce", in: context).closure
+            )
         }
     }
 }

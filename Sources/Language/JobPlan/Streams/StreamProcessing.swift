@@ -103,6 +103,9 @@ struct StreamProcessing {
 
     /// The aggregates, or an empty array if there is no window.
     let aggregates: [Aggregate]
+
+    /// The output fields that hold `(pane)`, with their positions in the `aggregate` clause.
+    var paneFields: [(name: String, position: Int)] = []
     let range: SourceRange
 
     /// The distinct inputs of the aggregates.
@@ -187,6 +190,10 @@ struct StreamProcessing {
         }
         for (aggregate, variable) in zip(self.aggregates, results) {
             entries.append(.named(aggregate.name, Expression(.variable(variable), range: aggregate.range)))
+        }
+        for field in self.paneFields {
+            let pane = Expression(.builtin(.pane, arguments: []), range: self.range)
+            entries.insert(.named(field.name, pane), at: self.group.keys.count + field.position)
         }
         for (name, builtin) in zip(ProcessorForm.windowFields, [Builtin.windowStart, .windowEnd]) {
             entries.append(.named(name, Expression(.builtin(builtin, arguments: []), range: self.range)))

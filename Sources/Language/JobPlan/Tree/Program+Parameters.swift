@@ -98,7 +98,9 @@ extension StreamPlan {
             }
             switch stage.window?.reduce {
             case nil: break
-            case .general(let closure), .aggregates(_, let closure): lambdas.append(closure.lambda)
+            case .general(let closure): lambdas.append(closure.lambda)
+            case .aggregates(let aggregates, let closure):
+                lambdas += ([closure] + aggregates.flatMap { $0.accumulator?.functions ?? [] }).map(\.lambda)
             }
         }
         return UnsetParameters.find(in: lambdas)

@@ -197,6 +197,7 @@ private struct GroupMethod {
         case .top: method = ("top", .element, ["string_agg"], .elements(function))
         case .quantile: method = ("quantile", .element, ["string_agg"], .elements(function))
         case .leading: preconditionFailure("only the top step of a stream can create this aggregate")
+        case .accumulate: preconditionFailure("the checker accepts this aggregate only in a window")
         case .first, .last:
             throw QueryError(
                 "unsupported",
