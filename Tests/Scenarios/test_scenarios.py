@@ -7,7 +7,7 @@ import unittest
 
 PROGRAM = os.environ["WEIR_SIMULATOR"]
 
-# A pipeline is a shape, a language, an operation, a source, a sink and a number of workers.
+# A pipeline is a shape, a language, an operation, a source, a sink and a number of workers, and may end with `custom`.
 COUNT = "local fl count topic topic 1"
 DIVIDED_COUNT = "local fl count topic topic 3"
 DIVIDED_COPY = "local sql copy topic topic 3"
@@ -58,6 +58,8 @@ class Streams(unittest.TestCase):
     test_fewer_workers_resume_after_one_was_lost_before_it_reported_its_state = scenario(
         DIVIDED_COPY, "share-written", "processes 2+killWorkers")
     test_windows_in_a_bucket_survive_a_power_failure = scenario("local sql window topic bucket 1", "cutPower")
+    test_clock_timers_fire_once = scenario(f"{DIVIDED_COUNT} custom", "killWorkers", "rescale", "stopAndResume")
+    test_a_custom_aggregate_survives_a_kill = scenario("local fl window topic topic 2 custom", "killWorkers", "rescale")
     test_a_blocked_partition_does_not_disturb_the_order = scenario(DIVIDED_COPY, "blockPartition")
     test_a_pause_of_the_manager_uses_no_restart = scenario("job fl count topic topic 1", "pauseNodes")
     test_a_stream_continues_across_an_upgrade = scenario("job sql copy topic topic 2", "killWorkers", "upgrade", "killWorkers")

@@ -56,6 +56,9 @@ struct LifePlan: CustomStringConvertible {
 
     /// Whether the input starts with a malformed record, which the program skips.
     let skipsErrors: Bool
+
+    /// Whether a FluentAI count is emitted by clock timers, and a FluentAI window uses `accumulate`.
+    let isCustom: Bool
     let preemptionPerMille: Int
     let timerMilliseconds: Int64
     var events: [Event] = []
@@ -63,7 +66,11 @@ struct LifePlan: CustomStringConvertible {
     /// Whether the cluster writes the formats of the previous release until its upgrade.
     var startsMixed: Bool { self.events.contains { $0.kind == .upgrade } }
 
+    /// The first seed with ``isCustom``, which is far above the usual seeds so that they keep their programs.
+    private static let firstCustomSeed: UInt64 = 1_000_000_000
+
     init(seed: UInt64, shape: Shape?) {
+        self.isCustom = seed >= Self.firstCustomSeed
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
         let shape = shape ?? chosen

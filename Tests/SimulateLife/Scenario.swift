@@ -101,6 +101,7 @@ extension LifePlan {
         self.source = try next(of: [.topic, .database])
         self.sink = try next(of: [.topic, .bucket, .map, .view])
         self.workerCount = try next(of: [1, 2, 3, 4])
+        self.isCustom = words.popFirst() == "custom"
         self.nodeCount = self.shape == .local ? 1 : 3
         self.intervalMilliseconds = 1_000
         self.preemptionPerMille = 2

@@ -79,6 +79,23 @@ final class StreamProgram {
         let body =
             switch self.operation {
             case .copy: "(filter (lambda (e) (get e :id)))"
+            case .count where self.world.plan.isCustom:
+                """
+                (process :k
+                  (on-event (lambda (e)
+                    (let ((old (or state {:n 0 :s 0 :rows []})))
+                      (let ((new {:k key :n (+ (get old :n) 1) :s (+ (get old :s) (get e :id))}))
+                        (when (empty? (get old :rows)) (set-timer (+ (clock-time) 700) :flush :clock true))
+                        (set-state (assoc new :rows (concat (get old :rows) [new])))))))
+                  (on-timer (lambda (time)
+                    (for-each (lambda (row) (emit row)) (get state :rows))
+                    (set-state (assoc state :rows [])))))
+                """
+            case .window where self.world.plan.isCustom:
+                """
+                (window (tumbling-window "\(Feed.windowSeconds) s") (group-by :k (aggregate :n (count)
+                  :s (accumulate :initial 0 :add (lambda (total e) (+ total (get e :id))) :merge +))))
+                """
             case .count:
                 """
                 (process :k (on-event (lambda (e)
