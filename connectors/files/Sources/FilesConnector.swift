@@ -165,6 +165,14 @@ public struct FilesConnector: ConnectorFactory {
             if let followOption { throw call.error(":\(followOption) applies only with :follow true") }
             return files
         }
+        return try self.following(files, selection, of: call)
+    }
+
+    private func following(
+        _ files: FilesSource,
+        _ selection: FileSelection,
+        of call: ConnectorSettings
+    ) throws(ConnectorError) -> any Source {
         if let name = self.typedFormat(of: call)?.name {
             let title = name.prefix(1).uppercased() + name.dropFirst()
             throw call.error("\(title) files cannot be followed; remove :follow to read the files that exist")
@@ -181,15 +189,15 @@ public struct FilesConnector: ConnectorFactory {
             source: SystemEntropy().next(),
             selection: selection,
             encoding: call.text("encoding"),
-            ends: ends,
+            ends: files.ends,
             startsAtEnd: call.text("from") == "latest",
             rotates: call.boolean("rotates")
         )
         var source = FollowingSource(
-            patterns: patterns,
-            isRecursive: isRecursive,
-            encoding: encoding,
-            ends: ends,
+            patterns: files.patterns,
+            isRecursive: files.isRecursive,
+            encoding: files.encoding,
+            ends: files.ends,
             readsFolders: files.readsFolders,
             startsAtEnd: settings.startsAtEnd,
             rotates: settings.rotates

@@ -125,5 +125,5 @@ extension JobOptionReader {
 }
 
 extension ConnectorCall {
-    var hasDelimiter: Bool { self.name == "distributed-files" && (self.option("delimiter") ?? .nil) != .nil }
+    var hasDelimiter: Bool { self.traits.contains(.files) && (self.option("delimiter") ?? .nil) != .nil }
 }
