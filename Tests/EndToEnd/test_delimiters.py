@@ -32,6 +32,17 @@ def pairs(lines):
 
 
 class Delimiters(harness.WithDirectory):
+    def test_short_records_that_end_with_a_zero_byte_are_not_utf16(self):
+        self.write("zeros.txt", "1\x002\x003\x004\x005\x006\x007\x008\x00")
+
+        self.assertEqual([value for _, value in pairs(self.printed(job("zeros.txt", r':delimiter "\u{0}"')))], list("12345678"))
+
+    def test_the_line_endings_of_windows_cause_a_warning(self):
+        (self.directory / "windows.txt").write_bytes(b"a\r\n\r\nb\r\n")
+
+        self.assertIn(r"write \r\n in it", self.run_program(job("windows.txt", delimiter("\n\n"))).stderr)
+        self.assertEqual(pairs(self.printed(job("windows.txt", delimiter("\r\n\r\n")))), [(0, "a"), (5, "b\r\n")])
+
     def test_records_match_those_of_python_across_blocks(self):
         for seed, separator in enumerate(["\n\n", "aba", "é|", "\n"]):
             choices = random.Random(seed)

@@ -77,6 +77,22 @@ class Parameters(harness.WithDirectory):
     def test_a_defined_call_is_explained(self):
         self.assertIn("round-7", self.run_program(SEPARATE + "(define one (double 7)) (submit-job one)", command="explain").stdout)
 
+    def test_a_job_that_no_definition_calls_is_reported(self):
+        for command, options in [("explain", []), ("check", ["--combiner"]), ("sim", [])]:
+            self.assertIn("(define example (double", self.run_program(SEPARATE + BY_COUNTERS, *options, command=command).stderr)
+
+    def test_a_resumed_stream_reads_only_the_results_of_its_own_round(self):
+        program = """(define-mapreduce (mark n) :input (distributed-files "start") :output (distributed-path "marked")
+              :map (lambda (_line) (emit "n" n)))
+            (println (job:get-results (submit-job (mark (parse-int (param "n"))))))
+            (define-stream-processor s :time :value :source (distributed-files "start" :format 'json) :sink (stdout) (filter nil?))
+            (await (submit-job s))"""
+        self.printed(program, "-D", "n=1", "--state", "state")
+        self.assertEqual(self.printed(program, "-D", "n=2", "--state", "state", "--resume"), ['[["n" 2]]'])
+        self.printed(program, "-D", "n=500", "--overwrite")
+
+        self.assertEqual(self.printed(program, "-D", "n=2", "--state", "state", "--resume", "--overwrite"), ['[["n" 2]]'])
+
 
 class Restarts(unittest.TestCase):
     def restarted(self, program, start="start", commit=5):

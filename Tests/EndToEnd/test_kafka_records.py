@@ -21,7 +21,7 @@ class KafkaRecords(topic_streams.WithTopics):
     def produce(self, messages, partition=0):
         topic = librdkafka.call("topic_new", self.producer.handle, "in", None, returns=ctypes.c_void_p)
         for key, record in messages:
-            value = None if record is None else json.dumps(record).encode()
+            value = record if record is None or isinstance(record, bytes) else json.dumps(record).encode()
             fields = [ctypes.c_char_p(value), ctypes.c_size_t(len(value or b"")), ctypes.c_char_p(key), ctypes.c_size_t(len(key))]
             self.assertEqual(librdkafka.call("produce", topic, partition, librdkafka.COPY_PAYLOAD, *fields, None), 0)
         self.producer.flush()
@@ -127,6 +127,46 @@ class KafkaRecords(topic_streams.WithTopics):
             self.log(script.format(0), *[text.format("good") for text in options])
 
         self.assertCountEqual(self.messages(), [(3 - id, struct.pack(">q", id), {"id": id}, "") for id in 3 * [1, 2]])
+
+    def test_a_table_with_a_primary_key_cannot_choose_partitions(self):
+        self.create(out=3)
+        script = """CREATE TABLE o (id INT PRIMARY KEY, p INT METADATA FROM 'partition' {}) WITH (connector = 'kafka', topic = 'out');
+          INSERT INTO o VALUES ({})"""
+
+        self.assertIn("declare it as VIRTUAL", self.failure(script.format("", "1, 2")))
+        self.log(script.format("VIRTUAL", "1"))
+
+    def test_a_dataflow_refuses_a_tombstone_without_a_key(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", None)])
+        flow = """(define-dataflow copy (source s (kafka-topic "in" :tombstones true)) (flow f s {})
+          (sink f (kafka-topic "out" :tombstones true)))"""
+        advice = "(key-by (lambda (record) (message-key)))"
+
+        self.assertIn(advice, self.failure(flow.format("(map (lambda (r) r))"), *ONCE))
+        self.log(flow.format(advice), *ONCE)
+
+        self.assertEqual([message[1:3] for message in self.messages()], [(b"a", "tombstone")])
+
+    def test_a_leading_tombstone_is_not_written_with_the_current_time(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", None), (b"b", {"ts": 1700000000000})])
+
+        log = self.log(stream(":tombstones true", ":tombstones true", ":time :ts (map (lambda (r) r))"), *ONCE)
+
+        times = subprocess.check_output(["kcat", "-C", "-b", self.address, "-t", "out", "-e", "-q", "-f", "%T "], timeout=WAIT_SECONDS)
+        self.assertEqual(times.split(), [b"1", b"1700000000000"])
+        self.assertIn("precedes the first record", log)
+
+    def test_an_empty_csv_message_does_not_hide_the_later_ones(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", 1), (b"a", b""), (b"a", 2), (b"a", 3)])
+
+        log = self.log(stream(":format 'csv", ":format 'csv"), *ONCE)
+        self.assertNotIn("as JSON", self.log(stream(":format 'csv", ":format 'csv", '(map (lambda (fields) (join "," fields)))'), *ONCE))
+
+        self.assertEqual([message[2] for message in self.messages()], [["1"], ["2"], ["3"], 1, 2, 3])
+        self.assertIn("receives a list or a map as JSON", log)
 
     def test_options_without_an_effect_are_refused(self):
         self.create(**{"in": 1, "out": 1})

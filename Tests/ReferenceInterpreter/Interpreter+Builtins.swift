@@ -36,7 +36,7 @@ extension Interpreter {
         case .parseJSON, .toJSON, .parseTime, .formatTime, .hash:
             try self.performConversion(call)
         default:
-            try self.performLibrary(call) ?? self.performEffect(call)
+            if let value = try self.performLibrary(call) { value } else { try self.performEffect(call) }
         }
     }
 

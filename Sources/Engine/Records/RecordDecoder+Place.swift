@@ -89,3 +89,15 @@ extension Constant {
         }
     }
 }
+
+extension DataWarnings {
+    /// Warns if a block has no delimiter, but has one with the line endings of Windows.
+    func checkDelimiter(of block: SourceBlock, in resource: String) {
+        guard let delimiter = block.delimiter, unsafe delimiter.first(in: block.base, from: 0, to: block.count) == nil,
+            unsafe delimiter.forWindows?.first(in: block.base, from: 0, to: block.count) != nil
+        else { return }
+        self.report(.windowsDelimiter) {
+            "the lines of '\(resource)' end with \\r\\n, so :delimiter does not match; write \\r\\n in it for each \\n"
+        }
+    }
+}

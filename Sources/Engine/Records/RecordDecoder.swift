@@ -158,6 +158,7 @@ struct RecordDecoder: ~Copyable {
         }
         self.blockPosition = block.position
         self.delimiter = block.delimiter
+        self.csv.context.warnings?.checkDelimiter(of: block, in: split.resource)
         self.resource = split.resource
         self.isAfterLastBlock = false
     }

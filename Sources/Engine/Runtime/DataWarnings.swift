@@ -26,6 +26,9 @@ package final class DataWarnings: Hashable, Sendable {
         case tombstone = 64
         case unhandledTimer = 128
         case lostOrigin = 256
+        case untimedTombstone = 512
+        case windowsDelimiter = 1_024
+        case collectionAsCSV = 2_048
     }
 
     /// The maximum number of distinct subjects for which warnings are reported.

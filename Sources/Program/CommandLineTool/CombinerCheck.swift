@@ -20,6 +20,7 @@ struct CombinerCheck: Sendable {
         case .failure(.refused(let diagnostics)): findings.diagnostics = diagnostics
         case .failure(.failed(let message)): findings.failure = message
         case .success(let plans):
+            findings.diagnostics = program.unplannedJobs(among: plans)
             for case .job(let job) in plans {
                 do {
                     let report = try self.report(on: job)

@@ -139,7 +139,7 @@ package final class LocalProgram: RunnableProgram {
         case .failure(let problem): return .failure(problem)
         case .success(let plans):
             var jobs: [JobSimulation] = []
-            var others: [String] = []
+            var others: [String] = self.program.unplannedJobs(among: plans).map { "\($0.message); \($0.help)" }
             let outputs = self.definitions.withLock { $0 }.flatMap(\.outputDirectories)
             for plan in plans {
                 switch plan {

@@ -143,7 +143,9 @@ public struct FilesConnector: ConnectorFactory {
         guard try self.accepts(call, as: role) else { return nil }
         try self.refuseUnlessTyped(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
         try self.refuseOptionsOfOtherFormats(call)
-        let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) }
+        // Short records that end with a zero byte would be detected as UTF-16.
+        let implied: TextEncoding? = call.text("delimiter")?.utf8.contains(0) == true ? .utf8 : nil
+        let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) } ?? implied
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
         let (patterns, isRecursive) = (call.paths.filter { ObjectURL($0) == nil }, call.boolean("recursive"))

@@ -18,7 +18,7 @@ struct MessageFormatter: ~Copyable {
         self.formatter = formatter
         self.options = options
         self.writesHeaders = writesHeaders
-        self.isPlain = !writesHeaders && options.integerKeyBytes == nil
+        self.isPlain = !writesHeaders && options.integerKeyBytes == nil && !options.writesTombstones
         self.formatter.writesTombstones = options.writesTombstones
         self.formatter.hasConvertedKeys = options.integerKeyBytes != nil
     }
@@ -50,6 +50,12 @@ struct MessageFormatter: ~Copyable {
         timestamp: Int64,
         to block: OutputBlock
     ) throws {
+        if self.options.writesTombstones, value.has(.nil), key.has(.nil), groupKey.has(.nil) {
+            throw InvalidMessage(
+                reason: "a tombstone without a key would delete nothing; to keep the key of the source message, make "
+                    + "(key-by (lambda (record) (message-key))) the last step before the sink"
+            )
+        }
         self.headers.removeAll(keepingCapacity: true)
         if let field = self.options.partitionField {
             let partition = try Self.partition(of: value, field: field, among: block.partitionCount)

@@ -25,6 +25,8 @@ struct StreamFormatter: ~Copyable {
     private var lines: PairFormatter
     private var buffer = ByteBuffer()
 
+    private let warnings: DataWarnings?
+
     /// Whether a nil value is a tombstone in JSON too.
     var writesTombstones = false
 
@@ -32,6 +34,7 @@ struct StreamFormatter: ~Copyable {
     var hasConvertedKeys = false
 
     init(form: OutputForm, format: RecordFormat, content: Content, warnings: DataWarnings?, sink: String) {
+        self.warnings = warnings
         self.content = content
         self.form = form
         self.format = format
@@ -140,6 +143,12 @@ struct StreamFormatter: ~Copyable {
             case .json: true
             case .text, .csv, .bytes, .stored: false
             }
+        if case .csv = self.format, value.isCollection {
+            self.warnings?.report(.collectionAsCSV) {
+                "a topic with :format 'csv receives a list or a map as JSON; write a string instead, such as the "
+                    + "result of (join \",\" fields)"
+            }
+        }
         if isJSON {
             var json = ValueJSON()
             try json.append(value, to: &self.buffer)

@@ -38,7 +38,15 @@ extension StreamMapStage {
         guard self.functions.time == nil else {
             // `:time` has no record to read, and the message's timestamp could move the watermark past later records.
             let earliest = min(self.sentWatermark, SliceGrid.timeLimit - 1) + 1
-            return min(max(self.clock.latest(of: split), earliest, 0), SliceGrid.timeLimit)
+            let time: Int64 = min(max(self.clock.latest(of: split), earliest), SliceGrid.timeLimit)
+            guard time < 1 else { return time }
+            let name: String = self.splitName(split)
+            self.machine.workspace.limits.warnings?.report(.untimedTombstone) {
+                "a tombstone precedes the first record of \(name), so its event time is the start of 1970; remove "
+                    + ":time to use the timestamps of the messages"
+            }
+            // A sink would replace the time 0 with the current time.
+            return 1
         }
         let box = self.messageDecoder
         let time = try self.time(box, message.timestamp)

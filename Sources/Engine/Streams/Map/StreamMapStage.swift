@@ -235,7 +235,8 @@ package struct StreamMapStage: ~Copyable {
         let split = self.context.begin(message)
         if self.context.changesFields(at: split) { self.messageDecoder.decoder.setPlace(self.context.place) }
         let name = self.splitNames[split]
-        return try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) {
+        // An empty message of CSV has no record, but does not end the block.
+        _ = try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) {
             decoder,
             arena in
             let place = RecordPlace(resource: name, offset: message.position)
@@ -245,6 +246,7 @@ package struct StreamMapStage: ~Copyable {
             try unsafe decoder.decode(stored: value, at: place, in: &arena)
             return true
         }
+        return true
     }
 
     private mutating func process(

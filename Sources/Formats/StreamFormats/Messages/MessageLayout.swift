@@ -84,6 +84,12 @@ struct MessageLayout: Sendable {
             let message = "cannot write the metadata column '\(self.fields[index].name)': \(reason)"
             throw QueryError("unsupported", message, help: "declare it as VIRTUAL")
         }
+        if !self.primaryKey.isEmpty, let index = self.metadata.first(where: { $0.value == .partition })?.key {
+            let message: String =
+                "cannot write the metadata column '\(self.fields[index].name)' of a table with a primary key: a row "
+                + "that moves to another partition would remain in the old one"
+            throw QueryError("unsupported", message, help: "declare it as VIRTUAL")
+        }
         guard !self.valueColumns.isEmpty || self.values is TextCodec else {
             throw QueryError("unsupported", "cannot write messages whose value has no column")
         }

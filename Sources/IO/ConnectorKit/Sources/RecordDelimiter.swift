@@ -15,6 +15,12 @@ package struct RecordDelimiter: Sendable {
 
     package var count: Int { self.bytes.count }
 
+    /// The delimiter with the line endings of Windows, or nil if it has no newline or already has such an ending.
+    package var forWindows: RecordDelimiter? {
+        guard self.bytes.contains(10), !self.bytes.contains(13) else { return nil }
+        return RecordDelimiter(String(decoding: self.bytes.flatMap { $0 == 10 ? [13, 10] : [$0] }, as: UTF8.self))
+    }
+
     /// Returns the index of the first occurrence that lies completely in `from ..< to`.
     package func first(in memory: UnsafeRawPointer, from: Int, to: Int) -> Int? {
         let end = to - self.bytes.count + 1

@@ -68,10 +68,8 @@ struct ExplainCommand: ToolCommand {
         )
         switch local.plans() {
         case .success(let plans):
-            if let name = checked.program.jobsWithParameters.first {
-                console.note(
-                    "a job with parameters is planned only if a definition calls it: (define example (\(name) …))"
-                )
+            for warning in checked.program.unplannedJobs(among: plans) {
+                console.note(DiagnosticReport(source: checked.source, diagnostics: [warning]).text)
             }
             let text = self.text(of: plans, source: checked.source)
             console.write(text: self.json ? text : PlainText.lines(text))

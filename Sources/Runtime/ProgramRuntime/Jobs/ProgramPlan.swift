@@ -140,6 +140,31 @@ package struct SubmittedJob: Sendable {
     }
 }
 
+extension Program {
+    /// Returns a warning for each job with parameters that has no plan, because no definition calls it.
+    package func unplannedJobs(among plans: [ProgramPlan]) -> [Diagnostic] {
+        let planned: [String] = plans.compactMap { plan in
+            switch plan {
+            case .job(let job): job.definition.name
+            case .dataflow(let job): job.name
+            case .stream: nil
+            }
+        }
+        return self.forms.compactMap { form in
+            guard case .defineJob(let job) = form.kind, job.parameters != nil, !planned.contains(job.name) else {
+                return nil
+            }
+            return Diagnostic(
+                .warning,
+                "unplanned-job",
+                "the job \(job.name) is omitted, because it has parameters and no definition calls it",
+                help: "add (define example (\(job.name) argument…))",
+                at: form.range
+            )
+        }
+    }
+}
+
 /// The execution plan of a job that a program defines.
 package enum ProgramPlan: Sendable {
     case job(PlannedJob)

@@ -61,7 +61,10 @@ extension ProgramDefinition {
 extension ProgramContext {
     /// The tickets of the output that the job being created may replace.
     var ownOutputs: Set<String> {
-        self.options.ownOutputs.subtracting(self.options.streaming.batches?.skippedTickets ?? [])
+        let recorder: BatchRecorder? = self.options.streaming.batches
+        // A round whose arguments have changed is a new job, which replaces the output of the old one.
+        let rounds: Set<String> = self.program.jobsWithParameters.isEmpty ? [] : recorder?.earlierTickets ?? []
+        return self.options.ownOutputs.union(rounds).subtracting(recorder?.skippedTickets ?? [])
             .union(BatchAttempt.current?.earlier?.tickets ?? [])
     }
 
@@ -82,12 +85,26 @@ extension ProgramContext {
         batch.isStale = self.isReplaced(definition, entry, recorder)
         guard batch.isStale || !self.hasLostOutput(definition, entry, recorder) else { return batch }
         batch.finished = entry
-        if !batch.isStale,
-            definition.sinks.allSatisfy({ $0.outputDirectory.map { JobOutput(directory: $0).isMissing } == true })
-        {
+        guard !batch.isStale else { return batch }
+        if self.lacksOutput(definition, entry) {
             self.batchRuns.withLock { $0.missing.append((definition, key)) }
         }
+        for call in definition.sinks
+        where call.outputDirectory.map({ JobOutput(directory: $0).isOf(entry.tickets) }) == true {
+            // Creating the sink writes nothing, but makes the program ignore older output on other nodes.
+            _ = try? self.connectors.makeSink(call.settings(overwriting: false))
+        }
         return batch
+    }
+
+    /// Returns whether all outputs of a finished job are local directories that do not have its files.
+    private func lacksOutput(_ definition: ProgramDefinition, _ entry: BatchLedger.Entry) -> Bool {
+        // A job that follows a stream has output without a recorded ticket.
+        let checksTickets: Bool = !self.program.jobsWithParameters.isEmpty && entry.upstream == nil
+        return definition.sinks.allSatisfy { call in
+            guard let output = call.outputDirectory.map({ JobOutput(directory: $0) }) else { return false }
+            return output.isMissing || checksTickets && output.isDirectory && !output.isOf(entry.tickets)
+        }
     }
 
     /// Returns the part of a key that depends on arguments, including those of earlier jobs, whose output may be read.

@@ -28,6 +28,7 @@ package final class BatchRecorder: Sendable {
         var outputPrefix = "run-" + String(SystemEntropy().next(), radix: 36)
         var occurrences: [UInt64: Int] = [:]
         var skippedTickets: Set<String> = []
+        var earlierTickets: Set<String> = []
         var hasState = false
     }
 
@@ -71,6 +72,7 @@ package final class BatchRecorder: Sendable {
     /// Loads the ledger of earlier runs, and of the savepoint from which the program starts.
     package func open() throws(ConnectorError) {
         let hasCheckpoints = self.options.ownJob == nil ? try self.readFiles() : try self.readCatalog()
+        defer { self.state.withLock { $0.earlierTickets = $0.ledger.tickets } }
         self.state.withLock { $0.hasState = hasCheckpoints || self.options.beginning != nil }
         guard !hasCheckpoints else { return }
         for manifest in try self.options.savepointManifests(of: self.streams) {
@@ -182,6 +184,9 @@ package final class BatchRecorder: Sendable {
     package func wasStreamed(_ key: String) -> Bool {
         self.state.withLock { $0.hasState && $0.ledger[Self.streamedPrefix + key] != nil }
     }
+
+    /// The tickets that earlier runs have recorded.
+    package var earlierTickets: Set<String> { self.state.withLock { $0.earlierTickets } }
 
     /// The tickets of skipped jobs, whose output no other job may treat as a leftover.
     package var skippedTickets: Set<String> { self.state.withLock { $0.skippedTickets } }

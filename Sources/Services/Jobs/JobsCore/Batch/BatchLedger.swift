@@ -78,6 +78,8 @@ package struct BatchLedger: Sendable {
 
     package static func isLine(_ text: String) -> Bool { text.hasPrefix(self.prefix) }
 
+    package var tickets: Set<String> { Set(self.entries.flatMap(\.tickets)) }
+
     package var byteCount: Int { self.lines.reduce(0) { $0 + $1.utf8.count + 1 } }
 
     /// Returns whether another job has started to commit to a directory after the entry's job last did.
