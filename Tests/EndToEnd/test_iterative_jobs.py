@@ -20,6 +20,10 @@ def doubling(folder, overwrite="false"):
           :map (lambda ({{:key name :value x}}) (increment-counter :total (* 2 x)) (emit name (* 2 x))))"""
 
 
+def value_in(folder):
+    return json.loads(b"".join(part.read_bytes() for part in pathlib.Path(folder).glob("part-*")))["value"]
+
+
 SEPARATE = doubling('(if (= n 0) "start" (str "round-" n))')
 ALTERNATING = doubling('(if (= n 0) "start" (str "side-" (mod n 2)))', "true")
 BY_COUNTERS = """(define (go n) (if (< (get (job:counters (submit-job (double n))) :total) 32) (go (inc n)) n))
@@ -124,7 +128,7 @@ class Restarts(unittest.TestCase):
         result = self.restarted(ALTERNATING + BY_COUNTERS)
 
         self.assertEqual((result["lines"][-1], result["runs"]), ("rounds 5", 1))
-        self.assertEqual([json.loads(part.read_text())["value"] for part in pathlib.Path("side-1").glob("part-*") if part.read_text()], [32])
+        self.assertEqual(value_in("side-1"), 32)
 
     def test_replaced_results_are_computed_again(self):
         self.assertEqual(self.restarted(ALTERNATING + BY_RESULTS)["lines"][-1], "values [2 4 8 16 32]")
@@ -147,6 +151,6 @@ class Restarts(unittest.TestCase):
 
         result = self.restarted(program, commit=1000)
 
-        self.assertEqual(json.loads(b"".join(part.read_bytes() for part in pathlib.Path("round-1000").glob("part-*")))["value"], 1001)
+        self.assertEqual(value_in("round-1000"), 1001)
         self.assertIsNone(result.get("failure"))
         self.assertLess(pathlib.Path("round-999/_SUCCESS").stat().st_mtime, pathlib.Path("killed").stat().st_mtime)

@@ -27,10 +27,10 @@ package enum NativeCompiler {
     /// The smallest memory limit of a record at which a job can also afford the library.
     private static let recordBytesMinimum: Int = 32 << 20
 
-    /// The number of iterations that take about as long as a compilation, or nil if native code is disabled.
+    /// The number of iterations of a short loop that take about as long as a compilation, or nil if native code is disabled.
     private static let threshold: Int32? = {
         let text: String? = ProcessEnvironment.value("WEIR_NATIVE_THRESHOLD")
-        return text == "off" ? nil : text.flatMap { UInt($0) }.map { Int32(clamping: $0) } ?? 2_000_000
+        return text == "off" ? nil : text.flatMap { UInt($0) }.map { Int32(clamping: $0) } ?? 500_000
     }()
 
     /// Returns the compiler for the functions of a job, or nil if they must be interpreted.

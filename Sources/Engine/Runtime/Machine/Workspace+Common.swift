@@ -42,6 +42,9 @@ extension Workspace {
         case .append, .conj:
             guard first.has(.list), arguments.count == 2, !arguments[1].has(.stream) else { return nil }
             return try self.adding(arguments[1], to: first)
+        case .cons, .take, .drop:
+            guard arguments[1].has(.list), !first.has(.stream) else { return nil }
+            return try self.performSequence(builtin, arguments)
         case .parseInt where first.has(.string) && first.count < 32:
             return NumberText.integer(of: first.text).map { Value($0) }
         case .sum where first.has(.list):

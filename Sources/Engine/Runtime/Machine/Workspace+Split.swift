@@ -129,6 +129,7 @@ extension Workspace {
     private static var shortTextBytes: Int { 128 }
 
     private mutating func split(_ text: Bytes, at separator: UInt8) throws(Code) -> Value {
+        if (8...64).contains(text.count) { return try self.split(text, at: text.positions(of: separator)) }
         var count: Int = 1
         for index in 0..<text.count { count &+= text[index] == separator ? 1 : 0 }
         try self.count(count)
@@ -143,6 +144,20 @@ extension Workspace {
         for index in 0..<count {
             let end = Int(list[index].integer)
             (list[index], start) = (Value(.string, text: text.slice(start, end)), end &+ 1)
+        }
+        return Value(.list, of: list)
+    }
+
+    /// Splits a text at the bytes whose bits are set.
+    @inline(__always)
+    private mutating func split(_ text: Bytes, at separators: UInt64) throws(Code) -> Value {
+        let count: Int = separators.nonzeroBitCount &+ 1
+        try self.count(count)
+        let list: Elements = try self.makeElements(count)
+        var (rest, start): (UInt64, Int) = (separators, 0)
+        for index in 0..<count {
+            let end: Int = min(rest.trailingZeroBitCount, text.count)
+            (list[index], start, rest) = (Value(.string, text: text.slice(start, end)), end &+ 1, rest & (rest &- 1))
         }
         return Value(.list, of: list)
     }
@@ -165,6 +180,23 @@ extension Workspace {
             list = try self.appending(state[4], to: list)
         }
         return list.finishedBuilder
+    }
+}
+
+extension Bytes {
+    /// Returns one bit for each occurrence of a byte in a text of 8 to 64 bytes.
+    @inline(__always)
+    fileprivate func positions(of byte: UInt8) -> UInt64 {
+        let (pattern, low): (UInt64, UInt64) = (UInt64(byte) &* 0x0101_0101_0101_0101, 0x7F7F_7F7F_7F7F_7F7F)
+        var positions: UInt64 = 0
+        for word in 0..<(self.count &+ 7) >> 3 {
+            // The last word overlaps the one before it.
+            let offset: Int = Swift.min(8 &* word, self.count &- 8)
+            let difference: UInt64 = self.littleEndian(UInt64.self, at: offset) ^ pattern
+            let matches: UInt64 = ~((difference & low) &+ low | difference | low)
+            positions |= (((matches >> 7) &* 0x0102_0408_1020_4080) >> 56) &<< UInt64(truncatingIfNeeded: offset)
+        }
+        return positions
     }
 }
 

@@ -36,8 +36,11 @@ final class NativeLoops {
     /// The maximum number of instructions that are compiled together, which limits the compilation time.
     private static var regionLimit: Int { 600 }
 
+    /// The number of instructions above which a loop becomes hot after proportionally fewer iterations.
+    private static var shortLoopLength: Int { 8 }
+
     /// The number of iterations between two requests for the progress of a compilation.
-    private static var pollInterval: Int32 { 1 << 16 }
+    private static var pollInterval: Int32 { 1 << 14 }
 
     /// The length from which a loop gains from native code even if the machine must finish its iterations.
     private static var partialLoopMinimum: Int { 16 }
@@ -46,6 +49,12 @@ final class NativeLoops {
         (self.program, self.source) = (program, source)
         self.counters = unsafe LoopCounters(code: program.code, loops: .allocate(capacity: program.codeCount))
         unsafe self.counters.loops.initialize(repeating: .init(countdown: source.threshold), count: program.codeCount)
+        for end in 0..<program.codeCount where unsafe program.code[end].opcode == .jumpBack {
+            let length: Int = unsafe -program.code[end].wide
+            guard length > Self.shortLoopLength else { continue }
+            let countdown = Int32(Int(source.threshold) * Self.shortLoopLength / length)
+            unsafe self.counters.loops[end + 1 - length].countdown = countdown
+        }
     }
 
     deinit { unsafe self.counters.loops.deallocate() }

@@ -5,7 +5,15 @@ extension DateFormat {
     /// Parses text, or returns nil if it does not match the pattern or is not a valid date.
     ///
     /// As in PostgreSQL, text for a pattern of `to_char` may have other separators, and may be shorter or longer.
+    @inline(__always)
     func read(_ text: Bytes) -> WrittenTime? {
+        guard let fixed = self.fixedLayout?.read(text) else { return self.readItems(text) }
+        var written = WrittenTime()
+        (written.days, written.time) = fixed
+        return written
+    }
+
+    private func readItems(_ text: Bytes) -> WrittenTime? {
         var reading = DateReading(cursor: TextCursor(trimming: text), syntax: self.syntax)
         guard !reading.cursor.isAtEnd || self.syntax != .template else { return nil }
         for index in self.items.indices {

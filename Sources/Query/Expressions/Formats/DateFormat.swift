@@ -48,6 +48,7 @@ package final class DateFormat: Sendable {
 
     let items: [Item]
     let syntax: Syntax
+    let fixedLayout: FixedDateLayout?
     let hasEra: Bool
     package let hasOffset: Bool
 
@@ -58,6 +59,7 @@ package final class DateFormat: Sendable {
         case .java: self.items = try Self.java(pattern.array)
         }
         self.syntax = syntax
+        self.fixedLayout = FixedDateLayout(self.items)
         self.hasOffset = self.items.contains { $0.kind == .offset(hasMinutes: false) || $0.kind == .zoneName }
         self.hasEra = self.items.contains { if case .era = $0.kind { true } else { false } }
     }
