@@ -148,7 +148,7 @@ import Testing
     @Test(arguments: Builtin.allCases.filter { !$0.isMiddleware && $0 != .consume && $0 != .withCircuitBreaker })
     func `the usage of a builtin names as many arguments as it takes`(builtin: Builtin) {
         let words = builtin.usage.dropFirst().dropLast().split(separator: " ").dropFirst()
-        let optional = words.filter { $0.hasPrefix("[") || $0.hasSuffix("…") }.count
+        let optional = words.filter { $0.hasPrefix("[") || $0.hasSuffix("]") || $0.hasSuffix("…") }.count
         let repeats = words.contains { $0.hasSuffix("…") }
 
         // In "number number…", the second word stands for an optional argument.
