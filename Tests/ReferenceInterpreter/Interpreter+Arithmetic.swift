@@ -124,7 +124,7 @@ extension Interpreter {
     private static func absolute(_ call: BuiltinCall, _ number: Number) throws(EvaluationError) -> ReferenceValue {
         switch number {
         case .longInteger(let digits):
-            return digits.hasPrefix("-") ? try Self.negated(call, number).value : number.value
+            return .longInteger(String(digits.drop { $0 == "-" }))
         case .float(let float): return .float(abs(float))
         case .integer(Int64.min): throw call.overflow()
         case .integer(let integer): return .integer(abs(integer))

@@ -70,7 +70,7 @@ struct LifePlan: CustomStringConvertible {
     private static let firstCustomSeed: UInt64 = 1_000_000_000
 
     init(seed: UInt64, shape: Shape?) {
-        self.isCustom = seed >= Self.firstCustomSeed
+        self.isCustom = seed >= Self.firstCustomSeed && seed.isMultiple(of: 2)
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
         let shape = shape ?? chosen
