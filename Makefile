@@ -282,7 +282,7 @@ verify:          ## Run the CI checks: make test, linters, 80 s of simulation, a
 # The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
 # The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
 REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
-	sql-process health separate-disks unusable-nodes tolerated-faults kept-output)
+	sql-process health separate-disks unusable-nodes tolerated-faults kept-output many-rounds)
 SERIAL_PARTS := connectors jobs soak
 PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
 	verify-life verify-compatibility check-sql-clients
@@ -340,7 +340,7 @@ verify-remainder: $(REMAINDER) verify-sql-crashes verify-changes-memory
 $(REMAINDER) verify-sql-crashes verify-changes-memory: build test-broker
 
 verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes verify-separate-disks \
-		verify-unusable-nodes verify-tolerated-faults verify-kept-output:
+		verify-unusable-nodes verify-tolerated-faults verify-kept-output verify-many-rounds:
 	$(LONG_TESTS) -k test_$(subst -,_,$(@:verify-%=%))
 
 verify-sql-process:
@@ -423,7 +423,6 @@ verify-part-backups:
 	$(LONG_TESTS) -k test_backups
 
 verify-part-jobs:
-	$(LONG_TESTS) -k test_many_rounds
 	scripts/rebalance-cluster $(WEIR) --stay 5
 	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
 	scripts/trace-cluster $(WEIR)

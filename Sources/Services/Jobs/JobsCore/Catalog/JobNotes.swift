@@ -164,12 +164,25 @@ extension JobCatalog.Job {
     }
 
     mutating func add(output: String) {
-        guard !self.outputs.contains(output), !output.contains("\n") else { return }
+        // A restart applies every command of the log again, so only the last page is searched for a duplicate.
+        let last: Int = JobNotes.Name.outputPages.lastIndex { self.program.notes[$0] != nil } ?? 0
+        let known: String = self.program.notes[JobNotes.Name.outputPages[last]] ?? ""
+        guard !output.contains("\n"), !Self.hasLine(output, in: known) else { return }
         // If an output does not fit and goes unrecorded, the next run reports that it already exists.
-        for page in JobNotes.Name.outputPages {
+        for page in JobNotes.Name.outputPages[last...] {
             let text: String = self.program.notes[page].map { $0 + "\n" + output } ?? output
             if text.utf8.count <= JobSubmission.parameterBytesLimit { return self.program.note(text, as: page) }
         }
+    }
+
+    private static func hasLine(_ line: String, in text: String) -> Bool {
+        let (wanted, bytes): ([UInt8], [UInt8]) = (Array(line.utf8), Array(text.utf8) + [UInt8(ascii: "\n")])
+        var start: Int = 0
+        for end in bytes.indices where bytes[end] == UInt8(ascii: "\n") {
+            if end - start == wanted.count, end > start, bytes[start..<end].elementsEqual(wanted) { return true }
+            start = end + 1
+        }
+        return false
     }
 
     /// The job's restart history.
