@@ -211,7 +211,7 @@ let query: [Target] = [
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"]),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
-    target("Query/QueryEngine", ["Columns", "Expressions", "MemoryShare", "QueryPlan"]),
+    target("Query/QueryEngine", ["CKernels", "Columns", "Expressions", "MemoryShare", "QueryPlan"]),
     target("Query/ViewSnapshots", ["Columns", "Expressions", "MemoryShare", "Pieces", "QueryEngine", "QueryPlan"]),
     target(
         "Query/StreamOperators",

@@ -34,13 +34,16 @@ package struct ColumnBuilder {
             self.nulls = nulls
             self.copy(from, width: 1, selection, count: added, to: nulls)
         }
-        if self.storage == .bytes {
-            let texts = self.values.cells(TextView.self)
-            for row in self.count..<self.count + added where !texts[row].isInline {
-                texts[row] = self.arena.store(texts[row].outOfLine)
-            }
-        }
+        if self.storage == .bytes { self.copyText(self.count..<self.count + added) }
         self.count += added
+    }
+
+    private mutating func copyText(_ rows: Range<Int>) {
+        let texts: Cells<TextView> = self.values.cells()
+        for row in rows where !texts[row].isInline {
+            texts.prefetchText(after: row, below: rows.upperBound)
+            texts[row].tail = self.arena.store(outOfLine: texts[row])
+        }
     }
 
     private func copy(_ from: Buffer, width: Int, _ selection: Selection?, count: Int, to: Buffer) {
@@ -68,19 +71,25 @@ package struct ColumnBuilder {
 package struct BatchBuilder {
     private var builders: [ColumnBuilder]
     package private(set) var count = 0
+    package private(set) var byteCount: Int
 
     package init(_ storages: [Storage], capacity: Int = 0) {
         self.builders = storages.map { ColumnBuilder($0, capacity: capacity) }
+        self.byteCount = self.builders.reduce(0) { $0 + $1.byteCount }
     }
 
     /// The rows appended so far, which may be more than ``ColumnBatch/rowLimit``.
     package var batch: ColumnBatch { ColumnBatch(self.builders.map(\.column), count: self.count) }
 
-    package var byteCount: Int { self.builders.reduce(0) { $0 + $1.byteCount } }
-
     /// Appends the selected rows of a batch, or all of its rows.
     package mutating func append(_ batch: ColumnBatch, _ selection: Selection? = nil) {
-        for index in self.builders.indices { self.builders[index].append(batch.columns[index], selection) }
+        // A span lends each column, whose copy would cost more than the few rows of one partition.
+        let columns: Span<Column> = batch.columns.span
+        self.byteCount = 0
+        for index in self.builders.indices {
+            self.builders[index].append(columns[index], selection)
+            self.byteCount += self.builders[index].byteCount
+        }
         self.count += selection?.count ?? batch.count
     }
 }

@@ -52,6 +52,7 @@ package struct RowHashes {
             let texts = key.texts
             for row in 0..<hashes.count {
                 let view = texts[row]
+                if !view.isInline { texts.prefetchText(after: row, below: hashes.count) }
                 let hash = self.mix(hashes[row], view.head)
                 hashes[row] = view.isInline ? self.mix(hash, view.tail) : self.mix(hash, view.outOfLine)
             }
@@ -67,6 +68,7 @@ package struct RowHashes {
             let view = texts[row]
             var (hash, last) = (hashes[row], view.tail)
             if !view.isInline {
+                texts.prefetchText(after: row, below: hashes.count)
                 let bytes = view.outOfLine
                 var offset = 4
                 while offset &+ 8 < bytes.count {

@@ -1,3 +1,5 @@
+internal import CKernels
+
 /// The 16 bytes that represent a text or binary value in a column.
 ///
 /// `head` holds the length in its low half and the first four bytes in its high half. If the value has at most 12
@@ -112,6 +114,11 @@ extension Cells where Element == TextView {
         let view = self[row]
         return unsafe view.isInline ? Bytes(UnsafeRawPointer(self.base + row) + 4, count: view.count) : view.outOfLine
     }
+
+    /// Starts to load the text of a later row, because the rows of a join or a partition are scattered in memory.
+    @inline(__always) func prefetchText(after row: Int, below end: Int) {
+        unsafe weir_prefetch(self.bytes(at: Swift.min(row &+ 8, end &- 1)).base)
+    }
 }
 
 extension Buffer {
@@ -163,6 +170,20 @@ package struct TextArena {
             byteCount: bytes.count
         )
         return self.commit(bytes.count)
+    }
+
+    /// Copies the text of an out-of-line value, and returns the ``TextView/tail`` of the copy.
+    @inline(__always) mutating func store(outOfLine view: TextView) -> UInt64 {
+        let to = unsafe UnsafeMutableRawPointer(self.reserve(view.count).base)
+        // The padding of both buffers allows a copy of a fixed size, which needs neither a call nor a loop.
+        if view.count <= Buffer.padding {
+            unsafe to.storeBytes(of: view.outOfLine.base.loadUnaligned(as: SIMD8<UInt64>.self), as: SIMD8<UInt64>.self)
+        } else {
+            unsafe to.copyMemory(from: view.outOfLine.base, byteCount: view.count)
+        }
+        unsafe self.next += view.count
+        self.free &-= view.count
+        return UInt64(UInt(bitPattern: to))
     }
 
     /// Allocates a new block of at least `count` bytes.

@@ -3,8 +3,10 @@
 
 #if defined(__x86_64__) && defined(__linux__)
 #define WEIR_VECTORISED __attribute__((target_clones("avx2", "default")))
+#define WEIR_SHIFTING __attribute__((target_clones("bmi2", "default")))
 #else
 #define WEIR_VECTORISED
+#define WEIR_SHIFTING
 #endif
 
 /* The loops are static because a cloned function must have the attribute in each of its declarations. */
@@ -149,6 +151,27 @@ long weir_column_select(const uint8_t *flags, long count, uint8_t wanted, uint32
         found += flags[row] == wanted;
     }
     return found;
+}
+
+WEIR_SHIFTING static long select_members(
+    const int64_t *restrict keys, long count, uint64_t lower, uint64_t outside, const uint64_t *restrict bitmap,
+    uint32_t *restrict rows
+) {
+    long found = 0;
+#pragma clang loop unroll_count(4) vectorize(disable)
+    for (long row = 0; row < count; row++) {
+        uint64_t offset = (uint64_t)keys[row] - lower;
+        offset = offset < outside ? offset : outside;
+        rows[found] = (uint32_t)row;
+        found += bitmap[offset >> 6] >> (offset & 63) & 1;
+    }
+    return found;
+}
+
+long weir_column_select_members(
+    const int64_t *keys, long count, int64_t lower, uint64_t outside, const uint64_t *bitmap, uint32_t *rows
+) {
+    return select_members(keys, count, (uint64_t)lower, outside, bitmap, rows);
 }
 
 long weir_text_find_long(const void *text, long length, const void *needle, long needle_length) {

@@ -200,27 +200,25 @@ extension Leaf {
         let (text, to, dash) = (block.bytes, column.texts.dropping(offset), UInt64(UInt8(ascii: "-")))
         let base = unsafe block.base
         for index in 0..<count {
-            let (bytes, start) = (views.bytes(at: index), index &* 36)
-            let (front, back) = (bytes.word(at: 0), bytes.word(at: 8))
-            let (second, third) = (Self.hexadecimal(front >> 32), Self.hexadecimal(back))
+            let (digits, start): (SIMD4<UInt64>, Int) = (Self.hexadecimal(views.bytes(at: index)), index &* 36)
             func store(_ word: UInt64, at position: Int) {
                 unsafe base.storeBytes(of: word, toByteOffset: start &+ position, as: UInt64.self)
             }
-            store(Self.hexadecimal(front), at: 0)
-            store(dash | (second & 0xFFFF_FFFF) << 8 | dash << 40 | (second >> 32) << 48, at: 8)
-            store(second >> 48 | dash << 16 | (third & 0xFFFF_FFFF) << 24 | dash << 56, at: 16)
-            store(third >> 32, at: 24)
-            store(Self.hexadecimal(back >> 32), at: 28)
+            store(digits.x, at: 0)
+            store(dash | digits.y << 8, at: 8)
+            store(dash | (digits.y >> 32) << 8, at: 13)
+            store(dash | digits.z << 8, at: 18)
+            store(dash | (digits.z >> 32) << 8, at: 23)
+            store(digits.w, at: 28)
             to[index] = TextView(padded: text.slice(at: start, count: 36))
         }
     }
 
-    /// Returns the digits of the first four bytes of a word, without branches, which random digits would mispredict.
-    @inline(__always) private static func hexadecimal(_ word: UInt64) -> UInt64 {
-        let pairs = (word & 0xFFFF) | (word & 0xFFFF_0000) << 16
-        let bytes = (pairs | pairs << 8) & 0x00FF_00FF_00FF_00FF
-        let values = (bytes >> 4 | bytes << 8) & 0x0F0F_0F0F_0F0F_0F0F
-        let letters = (values &+ 0x0606_0606_0606_0606) >> 4 & 0x0101_0101_0101_0101
-        return values &+ 0x3030_3030_3030_3030 &+ letters &* 39
+    /// Returns the digits of 16 bytes, without branches, which random digits would mispredict.
+    @inline(__always) private static func hexadecimal(_ bytes: Bytes) -> SIMD4<UInt64> {
+        let wide = unsafe SIMD16<UInt16>(truncatingIfNeeded: bytes.base.loadUnaligned(as: SIMD16<UInt8>.self))
+        let values: SIMD16<UInt16> = (wide &>> 4 | wide &<< 8) & 0x0F0F
+        let letters: SIMD16<UInt16> = (values &+ 0x0606) &>> 4 & 0x0101
+        return unsafe unsafeBitCast(values &+ 0x3030 &+ letters &* 39, to: SIMD4<UInt64>.self)
     }
 }

@@ -12,6 +12,23 @@ extension Column {
         return selection
     }
 
+    /// Returns the rows of a 64-bit column for which bit `value - lower` of a bitmap is set.
+    ///
+    /// The bit `outside` must be clear, and stands for all later ones.
+    package func rows(in bitmap: Buffer, lower: Int64, outside: UInt64) -> Selection {
+        var selection = Selection(capacity: self.count)
+        let (keys, words): (Cells<Int64>, Cells<UInt64>) = (self.int64s, bitmap.cells())
+        selection.count = unsafe weir_column_select_members(
+            keys.base,
+            self.count,
+            lower,
+            outside,
+            words.base,
+            selection.rows.base
+        )
+        return selection
+    }
+
     var negated: Column {
         var result = Column(.byte, count: self.count)
         let (from, to) = (self.flags, result.flags)

@@ -93,19 +93,6 @@ private struct GroupSlots {
         for row in 0..<hashes.count { checksum ^= slots[Int(truncatingIfNeeded: hashes[row] &>> shift)] }
         self.prefetched ^= checksum
     }
-
-    /// Prefetches the views of stored keys, and then both ends of their text.
-    mutating func prefetch(_ texts: Cells<TextView>, _ groups: Selection) {
-        guard 4 * self.buffer.byteCount > Self.cachedBytesLimit else { return }
-        let rows = groups.rows
-        var checksum: UInt64 = 0
-        for index in 0..<groups.count { checksum ^= texts[Int(rows[index])].head }
-        for index in 0..<groups.count {
-            let bytes = texts.bytes(at: Int(rows[index]))
-            checksum ^= bytes.word(at: 0) ^ bytes.word(at: bytes.count)
-        }
-        self.prefetched ^= checksum
-    }
 }
 
 /// A group table for keys of any type, which finds candidates by hash tag and then compares the keys column by column.
@@ -185,7 +172,6 @@ private final class HashGroupTable: GroupTable {
     private func mismatches(_ pending: Selection, of keys: ColumnBatch, _ candidates: Selection) -> Selection {
         let differences = Column(.byte, count: pending.count, values: Buffer(byteCount: pending.count, isZeroed: true))
         for (key, stored) in zip(keys.columns, self.keys.columns) {
-            if key.storage == .bytes, !stored.owners.isEmpty { self.slots.prefetch(stored.texts, candidates) }
             RowComparison.markDifferences(key, pending, stored, candidates, in: differences.flags)
         }
         return differences.isAnyTrue ? pending.selecting(Selection(whereTrue: differences)) : Selection(capacity: 0)

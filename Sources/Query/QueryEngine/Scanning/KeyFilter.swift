@@ -1,4 +1,5 @@
 package import Columns
+internal import Expressions
 
 /// A filter built from the keys of a join's build side, which lets a scan drop non-matching rows before
 /// decoding them.
@@ -84,20 +85,13 @@ package final class KeyFilter: Sendable {
     /// The result may include false positives.
     func select(_ column: Column) -> Selection {
         guard column.storage == .int64 else { return self.select(Self.integers(column)) }
+        guard !self.range.isEmpty else { return Selection(capacity: 0) }
+        if self.isExact { return column.rows(in: self.words, lower: self.range.lower, outside: self.range.span + 1) }
         var selection = Selection(capacity: column.count)
-        guard !self.range.isEmpty else { return selection }
-        let (keys, words, rows, range) = (column.int64s, self.words.cells(UInt64.self), selection.rows, self.range)
-        if self.isExact {
-            let outside = range.span + 1
-            for row in 0..<column.count {
-                let offset = min(range.offset(of: keys[row]), outside)
-                rows[row] = UInt32(truncatingIfNeeded: words[Int(truncatingIfNeeded: offset &>> 6)] &>> offset) & 1
-            }
-        } else {
-            for row in 0..<column.count {
-                let (word, mask) = Self.bits(of: keys[row], wordCount: words.count)
-                rows[row] = words[word] & mask == mask ? 1 : 0
-            }
+        let (keys, words, rows) = (column.int64s, self.words.cells(UInt64.self), selection.rows)
+        for row in 0..<column.count {
+            let (word, mask) = Self.bits(of: keys[row], wordCount: words.count)
+            rows[row] = words[word] & mask == mask ? 1 : 0
         }
         selection.count = rows.replaceFlagsWithRows(count: column.count)
         return selection

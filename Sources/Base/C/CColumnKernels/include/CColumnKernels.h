@@ -35,6 +35,12 @@ long weir_column_count(const uint8_t *flags, long count);
 /* Writes the numbers of the rows whose flag equals `wanted`, and returns how many there are. */
 long weir_column_select(const uint8_t *flags, long count, uint8_t wanted, uint32_t *rows);
 
+/* Writes the numbers of the rows for which bit `key - lower` of `bitmap` is set, and returns how many there are.
+   The bit `outside` must be clear, and stands for all later ones. */
+long weir_column_select_members(
+    const int64_t *keys, long count, int64_t lower, uint64_t outside, const uint64_t *bitmap, uint32_t *rows
+);
+
 /* Returns the offset of the first occurrence of the needle, or -1, in linear time. */
 long weir_text_find_long(const void *text, long length, const void *needle, long needle_length);
 
