@@ -61,7 +61,8 @@ extension Workspace {
         registers[i.c] = Value(isOwned)
     }
 
-    private mutating func storing(
+    /// Returns the map with `key` set to `value`; `isOwned` records whether the map is a copy that only the caller has.
+    mutating func storing(
         _ value: Value,
         at key: Value,
         in map: Value,
@@ -74,6 +75,13 @@ extension Workspace {
         }
         var map: Value = map
         if !isOwned || !self.arena.isCollected(map.bits) {
+            if let owner = CollectionBuffer(of: map).flatMap({ DecodedState.owner(of: $0) }),
+                let version = owner.replace(at: known, with: value, in: map, isPrivate: isOwned)
+            {
+                isOwned = true
+                return version
+            }
+            if map.count >= CollectionBuffer.minimumCount { self.hasCopiedLargeMap = true }
             guard let copy = self.arena.copy(collection: map) else { throw self.memoryLimit }
             try self.count(map.count)
             (map, isOwned) = (copy, true)

@@ -88,9 +88,10 @@ extension Workspace {
     }
 
     private mutating func assoc(_ arguments: Elements, _ builtin: Builtin) throws(Code) -> Value {
-        var map = try self.map(arguments[0], builtin)
+        var (map, isOwned): (Value, Bool) = (try self.map(arguments[0], builtin), false)
         for index in 0..<((arguments.count - 1) / 2) {
-            map = try self.storing(arguments[2 * index + 2], at: arguments[2 * index + 1], in: map, builtin)
+            let (key, value): (Value, Value) = (arguments[2 * index + 1], arguments[2 * index + 2])
+            map = try self.storing(value, at: key, in: map, builtin, isOwned: &isOwned)
         }
         return map
     }
@@ -124,7 +125,7 @@ extension Workspace {
     private mutating func merge(_ arguments: Elements) throws(Code) -> Value {
         for index in 0..<arguments.count { _ = try self.map(arguments[index], .merge) }
         guard arguments.count > 0 else { return Value(.map, of: try self.makeElements(0)) }
-        var result = try self.map(arguments[0], .merge)
+        var (result, isOwned): (Value, Bool) = (try self.map(arguments[0], .merge), false)
         for index in 1..<max(arguments.count, 1) {
             let other = arguments[index]
             if result.count == 0, other.has(.map) {
@@ -132,8 +133,10 @@ extension Workspace {
                 continue
             }
             let pairs = other.has(.map) ? other.pairs : other.elements.slice(0, 0)
+            result = self.arena.indexed(result, searchCount: pairs.count / 2)
             for entry in 0..<(pairs.count / 2) {
-                result = try self.storing(pairs[2 * entry + 1], at: pairs[2 * entry], in: result, .merge)
+                let (key, value): (Value, Value) = (pairs[2 * entry], pairs[2 * entry + 1])
+                result = try self.storing(value, at: key, in: result, .merge, isOwned: &isOwned)
             }
         }
         return result

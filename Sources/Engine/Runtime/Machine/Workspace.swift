@@ -33,6 +33,9 @@ package struct Workspace: ~Copyable {
     /// The error of an instruction that native code has delegated, which the machine has yet to raise.
     var delegatedFailure: Code?
 
+    /// Whether the replacement of an entry has copied a large map, which a ``DecodedState`` would avoid.
+    var hasCopiedLargeMap: Bool = false
+
     init(limits: MachineLimits, regexes: [RegularExpression]) {
         self.arena = Arena(limitBytes: limits.memoryBytes)
         self.limits = limits

@@ -11,6 +11,9 @@ package struct Arena: ~Copyable {
     /// The machine reports an allocation that exceeds this limit as a memory limit error.
     package let limitBytes: Int
 
+    /// Whether the arena grows by an eighth instead of doubling, because many such arenas exist for a long time.
+    private let isCompact: Bool
+
     private var chunks: [UnsafeMutableRawBufferPointer]
     private var cursor: UnsafeMutableRawPointer
     private var end: UnsafeMutableRawPointer
@@ -41,8 +44,9 @@ package struct Arena: ~Copyable {
     /// Creates an arena whose first chunk has `firstBytes` bytes.
     ///
     /// Pass a small size if the arena is likely to stay nearly empty.
-    package init(limitBytes: Int, firstBytes: Int = Self.chunkBytesInitial) {
+    package init(limitBytes: Int, firstBytes: Int = Self.chunkBytesInitial, isCompact: Bool = false) {
         self.limitBytes = limitBytes
+        self.isCompact = isCompact
         let first = UnsafeMutableRawBufferPointer.allocate(byteCount: firstBytes, alignment: 16)
         unsafe self.chunks = [first]
         unsafe self.cursor = first.baseAddress.unsafelyUnwrapped
@@ -207,8 +211,9 @@ package struct Arena: ~Copyable {
 
     private mutating func allocateChunk(for byteCount: Int) -> UnsafeMutableRawPointer? {
         guard byteCount >= 0, byteCount <= self.limitBytes - self.usedBytes else { return nil }
-        let doubled = min(unsafe self.chunks[unsafe self.chunks.count - 1].count * 2, Self.chunkBytesMaximum)
-        let size = max((byteCount + 15) & ~15, doubled)
+        let doubled: Int = unsafe self.chunks[unsafe self.chunks.count - 1].count * 2
+        let wanted: Int = self.isCompact ? max(self.usedBytes / 8, unsafe self.chunks[0].count) : doubled
+        let size: Int = (max(byteCount, min(wanted, Self.chunkBytesMaximum)) + 15) & ~15
         let chunk = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
         unsafe self.chunks.append(chunk)
         unsafe self.cursor = chunk.baseAddress.unsafelyUnwrapped

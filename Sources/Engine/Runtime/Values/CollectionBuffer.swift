@@ -3,7 +3,7 @@
 /// A header precedes the elements, and the index follows the spare capacity. Each value that refers to the buffer is a
 /// prefix of its entries, so the longest one can be extended without changing the others.
 @safe
-struct CollectionBuffer {
+struct CollectionBuffer: Equatable {
     struct Header: BitwiseCopyable {
         let capacity: Int
         let slotCount: Int
@@ -14,7 +14,13 @@ struct CollectionBuffer {
 
         /// The size of the encoding and the depth of nesting, which only an owner maintains.
         var encodedBytes: Int = 0
-        var height: Int32 = 0
+        var height: Int16 = 0
+
+        /// The low byte of the number of the owner's last write whose value has referred to the buffer.
+        var lastWrite: UInt8 = 0
+
+        /// Whether a reference that a write does not examine may exist, such as one from another buffer.
+        var isRetained: Bool = false
 
         /// The number of values that decoding would allocate, which only an owner maintains.
         var partCount: Int32 = 0
@@ -52,6 +58,8 @@ struct CollectionBuffer {
         self.tag = tag
         unsafe self.slots.initialize(repeating: 0, count: slotCount)
     }
+
+    static func == (left: Self, right: Self) -> Bool { unsafe left.start == right.start }
 
     init?(copying collection: Value, capacity: Int, in arena: inout Arena) {
         self.init(collection.tag, capacity: capacity, in: &arena)
@@ -165,6 +173,12 @@ extension Arena {
     mutating func indexed(_ collection: Value) -> Value {
         guard collection.count >= CollectionBuffer.minimumCount, !collection.has(.list) else { return collection }
         return self.buffer(copying: collection, capacity: collection.count, countedParts: 0)?.value ?? collection
+    }
+
+    /// Does the same for a collection that may have an index already, if the searches repay a new one.
+    mutating func indexed(_ collection: Value, searchCount: Int) -> Value {
+        let needsIndex: Bool = searchCount >= CollectionBuffer.minimumCount && CollectionBuffer(of: collection) == nil
+        return needsIndex ? self.indexed(collection) : collection
     }
 
     /// Copies a collection to a buffer, of which only `countedParts` values count towards the memory limit.

@@ -153,9 +153,18 @@ extension Value {
         let pairs = self.pairs
         // Each key comparison is charged as a fraction of a step.
         walk.stepsLeft &-= self.count >> 3
+        guard text.count > 0 else {
+            return (0..<self.count).first { pairs[2 &* $0].isTextKey && pairs[2 &* $0].count == 0 }
+        }
+        // The tags of strings and keywords differ in one bit.
+        let (wanted, last): (Value, Int) = (Value(.keyword, text: text), text.count &- 1)
         for index in 0..<self.count {
-            let key = pairs[2 &* index]
-            if key.isTextKey, key.text.matches(text) { return index }
+            let key: Value = pairs[2 &* index]
+            // A branch on the length alone would often be mispredicted, so the last byte is compared too.
+            let difference: UInt64 = (key.meta | UInt64(Tag.keyword.rawValue ^ Tag.string.rawValue)) ^ wanted.meta
+            let isSameLength: UInt64 = difference == 0 ? .max : 0
+            let other = Value(bits: wanted.bits ^ ((wanted.bits ^ key.bits) & isSameLength), meta: wanted.meta)
+            if difference | UInt64(other.text[last] ^ text[last]) == 0, key.text.matches(text) { return index }
         }
         return nil
     }

@@ -143,11 +143,20 @@ private struct ValueDecoder {
         }
         guard let elements = arena.makeElements(count) else { throw .outOfMemory }
         let (bytes, pending): (Bytes, Int) = (self.bytes, self.pendingElementCount)
+        let borrows: Bool = self.text == .borrowed
         var offset: Int = self.offset
+        // Integers, strings and keywords, whose marks differ in the last bit, need no state of the decoder.
         for index in 0..<count {
             if offset &+ 9 <= bytes.count, bytes[offset] == ValueCodec.Mark.integer {
                 elements[index] = Value(.integer, bits: bytes.littleEndian(UInt64.self, at: offset &+ 1))
                 offset &+= 9
+                continue
+            }
+            if borrows, offset &+ 5 <= bytes.count, bytes[offset] & ~1 == ValueCodec.Mark.string {
+                let (start, tag): (Int, Value.Tag) = (offset &+ 5, bytes[offset] & 1 == 0 ? .string : .keyword)
+                let end: Int = start &+ Int(bytes.littleEndian(UInt32.self, at: offset &+ 1))
+                guard end <= bytes.count else { throw .truncated(offset: start) }
+                (elements[index], offset) = (Value(tag, text: bytes.slice(start, end)), end)
                 continue
             }
             (self.offset, self.pendingElementCount) = (offset, pending &+ count &- index &- 1)

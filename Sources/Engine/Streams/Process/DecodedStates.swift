@@ -1,4 +1,6 @@
-/// The large, growing states that a `process` stage keeps decoded between calls.
+internal import MemoryShare
+
+/// The large states that a `process` stage keeps decoded between calls.
 ///
 /// The state store holds a placeholder for each, so that timers and expiry work as for any other state. All
 /// placeholders are replaced before a checkpoint.
@@ -9,12 +11,16 @@ struct DecodedStates {
     /// The size of an encoding below which decoding it for each call is cheap.
     private static var minimumBytes: Int { 1 << 10 }
 
+    /// The same for a state that is only read, which the next checkpoint must store again if it has been decoded.
+    private static var minimumReadBytes: Int { 16 << 10 }
+
     /// The number of writes that repay the decoding, and the number of admissions to skip after a state had fewer.
     private static var profitableWriteCount: Int { 16 }
     private static var penalty: Int { 256 }
 
     /// The memory limit, which only a single state may exceed.
-    private let limitBytes: Int
+    private var limitBytes: Int = 0
+    private let stateBytes: Int
     private(set) var byteCount: Int = 0
     private var states: [DecodedState?] = []
     private var freeNumbers: [Int] = []
@@ -22,12 +28,24 @@ struct DecodedStates {
     private var refusedBytes: Int = 0
 
     /// Creates a cache for a stage with the given memory for state.
+    init(stateBytes: Int) {
+        self.stateBytes = stateBytes
+        self.resize(storeBytes: 0)
+    }
+
+    /// Sets the limit to a quarter of the memory for state, plus what the store leaves of its first half.
     ///
     /// The upper bound limits the pause before a checkpoint.
-    init(stateBytes: Int) { self.limitBytes = min(stateBytes / 4, 512 << 20) }
+    mutating func resize(storeBytes: Int) {
+        let stateBytes: Int = MemoryShare.scaled(self.stateBytes)
+        self.limitBytes = min(stateBytes / 4 + max(stateBytes / 2 - storeBytes, 0), 512 << 20)
+    }
 
-    /// Whether so many states have been refused that the present ones should make way.
-    var isStale: Bool { self.refusedBytes > 16 * max(self.limitBytes, self.byteCount) }
+    /// Whether the present states should make way for the store, or for the many states that have been refused.
+    var isStale: Bool {
+        self.refusedBytes > 16 * max(self.limitBytes, self.byteCount)
+            || self.byteCount > self.limitBytes + self.limitBytes / 8 && self.states.count > self.freeNumbers.count + 1
+    }
 
     var all: [DecodedState] { self.states.compactMap(\.self) }
 
@@ -39,20 +57,33 @@ struct DecodedStates {
         return number < self.states.count ? self.states[number] : nil
     }
 
-    /// Returns whether a state that has just been encoded is large and growing.
+    /// Returns whether a state that has just been encoded is large, and has grown or has been copied.
     @inline(__always)
-    static func isCandidate(_ written: Bytes, after stored: Bytes?) -> Bool {
-        written.count >= self.minimumBytes && written.count > stored?.count ?? .max
+    static func isCandidate(_ written: Bytes, after stored: Bytes?, isCopy: Bool) -> Bool {
+        written.count >= self.minimumBytes && (isCopy || written.count > stored?.count ?? .max)
             && (ValueCodec.Mark.list...ValueCodec.Mark.set).contains(written[0])
     }
 
-    /// Decodes a state and replaces its encoding with a placeholder, if there is space for it.
-    mutating func admit(_ written: inout ByteBuffer, of key: StateKey, using arena: inout Arena) {
-        guard self.skipsLeft == 0 else { return self.skipsLeft -= 1 }
-        // Half of the memory is left for growth.
-        guard self.byteCount == 0 || self.byteCount + 8 * written.count <= self.limitBytes / 2 else {
-            return self.refusedBytes += written.count
+    /// Returns whether a state that a call has only read is large.
+    @inline(__always)
+    static func isCandidate(read stored: Bytes) -> Bool {
+        stored.count >= self.minimumReadBytes && (ValueCodec.Mark.list...ValueCodec.Mark.set).contains(stored[0])
+    }
+
+    /// Returns whether there is space for a candidate, and counts a refusal.
+    mutating func accepts(byteCount: Int) -> Bool {
+        guard self.skipsLeft == 0 else {
+            self.skipsLeft -= 1
+            return false
         }
+        // A quarter of the memory is left for growth.
+        if self.byteCount == 0 || self.byteCount + 8 * byteCount <= self.limitBytes / 4 * 3 { return true }
+        self.refusedBytes += byteCount
+        return false
+    }
+
+    /// Decodes a state and replaces its encoding with a placeholder.
+    mutating func admit(_ written: inout ByteBuffer, of key: StateKey, using arena: inout Arena) {
         var name = ByteBuffer()
         key.append(to: &name)
         arena.reset()
@@ -67,8 +98,7 @@ struct DecodedStates {
 
     /// Commits a value that has been added to `state`, and leaves the bytes for the store in `written`.
     mutating func write(_ value: Value, to state: DecodedState, _ written: inout ByteBuffer) {
-        state.value = value
-        state.writeCount += 1
+        state.commit(value)
         if self.mustEvict(state) {
             state.encode(into: &written)
             return self.remove(state)
@@ -101,13 +131,20 @@ extension ProcessStage where Store: ~Copyable {
     /// Applies a call's change to the decoded states, before the host's bytes are stored.
     @inline(__always)
     mutating func commitDecoded(_ state: DecodedState?, of key: StateKey, _ stored: Bytes?) {
+        let isCopy: Bool = exchange(&self.machine.workspace.hasCopiedLargeMap, with: false)
         guard let state else {
-            if self.machine.host.change == .set,
-                DecodedStates.isCandidate(self.machine.host.written.bytes, after: stored)
-            {
-                self.decoded.admit(&self.machine.host.written, of: key, using: &self.machine.workspace.arena)
+            if self.machine.host.change == .set {
+                let written: Bytes = self.machine.host.written.bytes
+                guard DecodedStates.isCandidate(written, after: stored, isCopy: isCopy),
+                    self.decoded.accepts(byteCount: written.count)
+                else { return }
+            } else {
+                guard self.machine.host.change == .none, self.machine.host.hasDecodedKept, let stored,
+                    DecodedStates.isCandidate(read: stored), self.decoded.accepts(byteCount: stored.count)
+                else { return }
+                self.machine.host.rewriteKept()
             }
-            return
+            return self.decoded.admit(&self.machine.host.written, of: key, using: &self.machine.workspace.arena)
         }
         self.machine.host.decoded = nil
         switch (self.machine.host.change, self.machine.host.decodedValue) {

@@ -53,6 +53,9 @@ struct ProcessHost: ~Copyable, MachineHost {
     ///
     /// Its address is stable for the duration of a call.
     private var kept: Bytes?
+
+    /// Whether the call has decoded the stored state.
+    private(set) var hasDecodedKept: Bool = false
     private(set) var change = Change.none
     var written = ByteBuffer()
 
@@ -104,7 +107,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         if let keyEncoding { self.keyBytes.append(keyEncoding) }
         self.time = time
         self.cause = cause
-        self.kept = state
+        (self.kept, self.hasDecodedKept) = (state, false)
         self.discardChanges()
         self.timersLeft = timersLeft
         self.emittedAtStart = self.emitted.byteCount
@@ -117,6 +120,13 @@ struct ProcessHost: ~Copyable, MachineHost {
         guard self.usesClockTimers else { return }
         self.clockTimers.removeAll(keepingCapacity: true)
         self.clockChanges.removeAll()
+    }
+
+    /// Turns a call that has changed nothing into one that stores the same bytes again.
+    mutating func rewriteKept() {
+        self.written.removeAll()
+        if let kept = self.kept { self.written.append(kept) }
+        self.change = .set
     }
 
     /// Returns the time on the wall clock, which never decreases.
@@ -176,7 +186,7 @@ struct ProcessHost: ~Copyable, MachineHost {
 
     // MARK: State
 
-    private func state(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
+    private mutating func state(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
         if self.change == .none, let decoded = self.decoded { return decoded.value }
         if self.change == .set, let value = self.decodedValue { return value }
         // Copy a value that was set in this call, since it may be overwritten while in use. The stored state does not
@@ -188,6 +198,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             case .removed: (nil, .borrowed)
             }
         guard let bytes else { return .nil }
+        if self.change == .none { self.hasDecodedKept = true }
         return try Self.decoded(at: range, arena.limitBytes) { () throws(ValueDecodingError) in
             try ValueCodec.decode(bytes, in: &arena, text: text)
         }

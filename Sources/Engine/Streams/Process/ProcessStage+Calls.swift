@@ -32,7 +32,7 @@ extension ProcessStage where Store: ~Copyable {
     /// Looks up the keys of the next rows in short loops, in which the cache misses overlap.
     mutating func prefetchStates(of batch: RecordBatch, from start: Int) {
         guard self.store.keyCount > Self.cachedKeysLimit else { return self.joining.prefetchedOffset = .max }
-        for pass in 0..<2 {
+        for pass in 0..<3 {
             var offset: Int = start
             for _ in 0..<16 where offset < batch.count {
                 let row = unsafe RecordRow(batch.base + offset)
@@ -40,6 +40,8 @@ extension ProcessStage where Store: ~Copyable {
                 offset += row.size
                 if pass == 0 {
                     self.store.prefetch(key)
+                } else if pass == 1 {
+                    self.store.prefetchEntry(of: key)
                 } else if let state = self.store.state(of: key)?.value {
                     for line in 0...min(state.count / 64 + 1, 3) { unsafe weir_prefetch(state.start + 64 * line) }
                 }
@@ -163,9 +165,11 @@ extension ProcessStage where Store: ~Copyable {
             try self.reject(key, error, mark, at: time, record.map { [$0] } ?? [])
             self.machine.host.discardChanges()
         }
+        // A state that is only decoded keeps the time from which it expires.
+        let writtenAt: Int64 =
+            self.machine.host.change == .none ? stored?.writtenAt ?? time : max(stored?.writtenAt ?? time, time)
         self.commitDecoded(decoded, of: key, stored?.value)
         let setsTimers = !self.machine.host.discardsTimers
-        let writtenAt = max(stored?.writtenAt ?? time, time)
         guard !self.named.isStored, self.machine.host.namedChanges.isEmpty else {
             return self.commitNamed(key, stored, writtenAt: writtenAt, setsTimers: setsTimers)
         }

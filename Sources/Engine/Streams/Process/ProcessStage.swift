@@ -199,7 +199,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// Performs a bounded amount of work.
     ///
     /// - Returns: False if there is nothing left to do.
+    @_specialize(where Store == TieredStateStore)
     package mutating func step() throws(EngineError) -> Bool {
+        if self.decoded.byteCount > 0 { self.decoded.resize(storeBytes: self.store.bytes) }
         if self.decoded.isStale { try self.storeDecoded() }
         if self.clockTimers != nil, try self.fireSomeOnClock() { return true }
         if self.hasDueTimer, try self.fireSome() { return true }

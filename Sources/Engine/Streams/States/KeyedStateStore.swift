@@ -13,6 +13,9 @@ package protocol KeyedStateStore: CheckpointedKeys, ~Copyable {
     /// Prefetches the given key's memory into the CPU cache, ahead of a call to ``fetch(_:)``.
     func prefetch(_ key: StateKey)
 
+    /// Prefetches the memory to which that of ``prefetch(_:)`` leads.
+    func prefetchEntry(of key: StateKey)
+
     /// Loads a key's state and timers, so that later operations on it need no disk access.
     mutating func fetch(_ key: StateKey) throws(SpillError)
 

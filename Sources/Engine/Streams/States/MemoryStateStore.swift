@@ -1,3 +1,5 @@
+internal import CKernels
+
 /// An in-memory store of keyed state and timers.
 ///
 /// Keys are entries in an array, indexed by a ``KeyIndex``. Each key's timers form a sorted list, and only the first is
@@ -142,6 +144,17 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     }
 
     package func prefetch(_ key: StateKey) { self.index.prefetch(hash: key.words.slotHash) }
+
+    package func prefetchEntry(of key: StateKey) {
+        guard let number = self.index.find(hash: key.words.slotHash, where: { _ in true }) else { return }
+        unsafe self.entries.withUnsafeBytes { bytes in
+            guard let start = unsafe bytes.baseAddress?.advanced(by: number * MemoryLayout<Entry>.stride) else {
+                return
+            }
+            unsafe weir_prefetch(start)
+            unsafe weir_prefetch(start + MemoryLayout<Entry>.size - 1)
+        }
+    }
 
     package func fetch(_ key: StateKey) {}
     package func relieve() {}

@@ -10,6 +10,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     /// The disk tier, or nil while everything fits in memory.
     private var lower: ColdStates?
     private let spill: KeyedSpill?
+    private let plannedBytes: Int
     private let expires: Bool
 
     /// Creates an empty store.
@@ -20,6 +21,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     package init(expires: Bool, spill: KeyedSpill?) {
         self.upper = MemoryStateStore(expires: expires)
         self.spill = spill
+        self.plannedBytes = spill?.plannedBytes ?? .max
         self.expires = expires
     }
 
@@ -41,6 +43,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     }
 
     package func prefetch(_ key: StateKey) { self.upper.prefetch(key) }
+    package func prefetchEntry(of key: StateKey) { self.upper.prefetchEntry(of: key) }
 
     package mutating func fetch(_ key: StateKey) throws(SpillError) {
         guard let lower = self.lower, !self.upper.ask(for: key) else { return }
@@ -49,9 +52,11 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     }
 
     package mutating func relieve() throws(SpillError) {
+        // This runs for each record, so the common case does not copy the spill settings.
+        if self.lower == nil, self.upper.bytesSoon <= MemoryShare.scaled(self.plannedBytes) { return }
         guard let spill = self.spill else { return }
         guard let lower = self.lower else {
-            guard self.upper.bytesSoon > spill.bytesLimit, self.upper.entryCount > 0 else { return }
+            guard self.upper.entryCount > 0 else { return }
             return try self.moveDown(spill)
         }
         guard self.upper.usedBytes > spill.upperBytes, self.upper.entryCount > 0 else { return }
@@ -204,7 +209,7 @@ package struct KeyedSpill: Sendable {
 
     /// The memory limit in bytes for the states and timers of one subtask.
     var bytesLimit: Int { MemoryShare.scaled(self.plannedBytes) }
-    private let plannedBytes: Int
+    fileprivate let plannedBytes: Int
 
     package init(_ tier: any ColdTier, bytesLimit: Int) {
         self.tier = tier
