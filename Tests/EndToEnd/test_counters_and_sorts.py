@@ -99,6 +99,12 @@ class Counters(Jobs):
                                  ('""', "invalid-argument"), (f'"{"x" * 65}"', "invalid-argument")):
             self.assertIn(f"error[{error}]", self.failure(self.program(f":map (lambda (line) (increment-counter {arguments}))")))
 
+    def test_a_name_must_be_normalised(self):
+        counting = ":map (lambda (line) (increment-counter ({} \"e\\u{{301}}\")))"
+
+        self.assertIn("pass it through unicode-normalize", self.failure(self.program(counting.format("str"))))
+        self.assertEqual(self.counters(counting.format("unicode-normalize")), {"\u00e9": len(NUMBERS)})
+
     def test_the_summary_escapes_control_characters(self):
         done = self.run_program(self.program(r':map (lambda (line) (increment-counter "a\nb") (increment-counter :c -1))'))
 
@@ -157,6 +163,14 @@ class SortedValues(Jobs):
                 self.summary(self.program(options, "mixed.txt"), *flags)
 
                 self.assertEqual(self.output(), {"all": [3000, True]})
+
+    def test_a_loop_can_ask_for_the_first_value_and_the_count(self):
+        spread = "(lambda (line) (for (n (range 10)) (emit 0 (str n line))))"
+        offsets = "(lambda (key v) (emit key (sum (for (a v) (+ (count (first v)) (count v))))))"
+
+        self.printed(self.program(f":map {spread} :sort-values true :reduce {offsets}"))
+
+        self.assertEqual(self.output(), {0: 30_000 * (len("00") + 30_000)})
 
     def test_a_key_that_is_skipped_or_partly_read_does_not_affect_the_next(self):
         options = f""":map {BY_REMAINDER} :sort-values true :on-error 'skip :partitions 1

@@ -64,6 +64,17 @@ struct CounterTable {
                 at: range
             )
         }
+        // Reports have `String` keys, for which all spellings of a character are equal.
+        var composed = ByteBuffer()
+        guard NormalizationForm.composed.append(name, to: &composed, bytesLimit: .max / 2),
+            composed.bytes.array == name.array
+        else {
+            let reason: String = "the name of a counter must be in the form NFC; pass it through unicode-normalize"
+            throw EvaluationError(
+                .invalidArgument(operation: Builtin.incrementJobCounter.name, reason: reason),
+                at: range
+            )
+        }
         // The record that exceeds the limit depends on the order of the input, so it must not be the one that fails.
         guard self.entries.count < JobCounters.countLimit else { return self.excess = range }
         self.entries.append(Entry(hash: hash, name: name.array))

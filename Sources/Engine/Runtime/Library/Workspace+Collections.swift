@@ -116,7 +116,11 @@ extension Workspace {
         for index in 1..<max(sets.count, 1) {
             let (known, other): (Value, Value) = (result, sets[index].has(.nil) ? empty : sets[index])
             // A union extends its first set, so that accumulating one takes linear time.
-            let (candidates, searched): (Value, Value) = builtin == .setUnion ? (other, known) : (known, other)
+            let candidates: Value = builtin == .setUnion ? other : known
+            let searched: Value = self.arena.indexed(
+                builtin == .setUnion ? known : other,
+                searchCount: candidates.count
+            )
             if builtin != .setUnion { result = empty }
             try self.count(candidates.count)
             for position in 0..<candidates.count {

@@ -41,7 +41,11 @@ extension Workspace {
         var port: Value = .nil
         if let digits = url.port, !digits.isEmpty {
             guard digits.allSatisfy({ text[$0] &- 48 < 10 }), let number = UInt16(part(digits).text.string) else {
-                throw .invalidArgument(operation: Builtin.parseURL.name, reason: "the port must be between 0 and 65535")
+                let isAddress: Bool = url.host.map { !$0.isEmpty && text[$0.lowerBound] == UInt8(ascii: "[") } ?? false
+                let isUnclosed: Bool = unsafe isAddress && !text.buffer.contains(UInt8(ascii: "]"))
+                let reason: String =
+                    isUnclosed ? "the IPv6 address has no closing bracket" : "the port must be between 0 and 65535"
+                throw .invalidArgument(operation: Builtin.parseURL.name, reason: reason)
             }
             port = Value(Int64(number))
         }

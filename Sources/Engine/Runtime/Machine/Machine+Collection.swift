@@ -31,6 +31,11 @@ extension Machine where Host: ~Copyable {
                 throw self.workspace.memoryLimit
             }
         }
+        for index in self.streams.indices {
+            guard var first = self.streams[index].first else { continue }
+            guard collector.move(&first, from: self.workspace.arena) else { throw self.workspace.memoryLimit }
+            self.streams[index].first = first
+        }
         guard collector.move(&self.thrown, from: self.workspace.arena), collector.finish(from: self.workspace.arena)
         else {
             throw self.workspace.memoryLimit

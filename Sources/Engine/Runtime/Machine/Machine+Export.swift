@@ -64,7 +64,9 @@ extension Machine where Host: ~Copyable {
         case .function: return .function(try self.closure(value, at: range, depth: depth))
         case .handle:
             if let constant = self.host.constant(ofHandle: Int(value.bits)) { return constant }
-        case .stream: break
+        case .stream:
+            let reason: String = "a function cannot capture results that are read on demand; capture (concat results)"
+            throw EvaluationError(.invalidArgument(operation: "submit-job", reason: reason), at: range)
         }
         let found = value.tag.typeName
         throw EvaluationError(

@@ -1,5 +1,14 @@
 internal import FluentSyntax
 
+/// What a call has read from one stream.
+///
+/// The first value and the count are kept, because a loop that asks for them would otherwise rewind its stream each time.
+struct StreamProgress {
+    var position: Int = 0
+    var first: Value?
+    var count: Value?
+}
+
 /// Iteration over sequences, including streams that the host supplies.
 extension Machine where Host: ~Copyable {
     /// Stores the sequence in register a, and the index of its next element in register a + 1.
@@ -41,16 +50,16 @@ extension Machine where Host: ~Copyable {
 
     /// Returns the value at `index` in a stream, or nil if the stream has ended.
     mutating func pull(_ stream: Int, _ index: Int) throws(Code) -> Value? {
-        while self.streamPositions.count <= stream { self.streamPositions.append(0) }
-        if self.streamPositions[stream] != index {
+        self.open(stream)
+        if self.streams[stream].position != index {
             // Another loop has read the same stream in the meantime.
             do throws(EvaluationError) {
                 try self.host.rewind(stream)
             } catch {
                 throw error.code
             }
-            self.streamPositions[stream] = 0
-            while self.streamPositions[stream] < index {
+            self.streams[stream].position = 0
+            while self.streams[stream].position < index {
                 try self.workspace.count(1)
                 guard try self.pullNext(stream) != nil else { return nil }
             }
@@ -59,11 +68,32 @@ extension Machine where Host: ~Copyable {
     }
 
     @inline(__always)
+    private mutating func open(_ stream: Int) {
+        while self.streams.count <= stream { self.streams.append(StreamProgress()) }
+    }
+
+    private mutating func first(of stream: Int) throws(Code) -> Value? {
+        self.open(stream)
+        let first: Value? = if let known = self.streams[stream].first { known } else { try self.pull(stream, 0) }
+        self.streams[stream].first = first
+        return first
+    }
+
+    private mutating func count(_ arguments: Elements) throws(Code) -> Value {
+        let stream = Int(arguments[0].bits)
+        self.open(stream)
+        let count: Value =
+            if let known = self.streams[stream].count { known } else { try self.aggregate(.count, arguments) }
+        self.streams[stream].count = count
+        return count
+    }
+
+    @inline(__always)
     private mutating func pullNext(_ stream: Int) throws(Code) -> Value? {
         do throws(EvaluationError) {
             // Reaching the end also advances the position, so that a finished stream is rewound before it is read
             // again.
-            self.streamPositions[stream] &+= 1
+            self.streams[stream].position &+= 1
             return try self.host.next(of: stream, in: &self.workspace.arena)
         } catch {
             throw error.code
@@ -116,12 +146,13 @@ extension Machine where Host: ~Copyable {
             .isFunction, .not:
             return .false
         case .isList: return .true
-        case .sum, .mean, .count, .min, .max, .countDistinct, .standardDeviation, .variance:
+        case .count: return try self.count(arguments)
+        case .sum, .mean, .min, .max, .countDistinct, .standardDeviation, .variance:
             guard arguments.count == 1 else { return nil }
             return try self.aggregate(builtin, arguments)
-        case .first: return try self.pull(Int(arguments[0].bits), 0) ?? .nil
+        case .first: return try self.first(of: Int(arguments[0].bits)) ?? .nil
         case .second: return try self.pull(Int(arguments[0].bits), 1) ?? .nil
-        case .isEmpty: return Value(try self.pull(Int(arguments[0].bits), 0) == nil)
+        case .isEmpty: return Value(try self.first(of: Int(arguments[0].bits)) == nil)
         case .quantile, .median:
             // The numeric argument may come before or after the sequence.
             guard streamIndex == 0 || arguments[0].isNumber else { return nil }

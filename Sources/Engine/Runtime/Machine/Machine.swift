@@ -65,8 +65,10 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     let globals: UnsafeMutablePointer<Value>
     /// The callbacks that the host may call later, which are retained until ``beginRecord()``.
     var held: [Value] = []
-    /// The number of values that have been read from each stream since it was last rewound.
-    var streamPositions: [Int] = []
+    /// What the current call has read from each stream.
+    var streams: [StreamProgress] = []
+    /// Whether the caller's values stay valid during a call, which prevents its collections from growing in place.
+    private var pinsValues: Bool = true
     /// The arena usage in bytes that triggers garbage collection.
     var collectionThreshold: Int
     /// The initial garbage collection threshold for each record.
@@ -142,10 +144,18 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         self.workspace.allStepsLeft = self.workspace.limits.steps
         self.collectionThreshold = self.firstThreshold
         if !self.pendingErrors.isEmpty { self.forgetPending() }
-        if !self.streamPositions.isEmpty { self.streamPositions.removeAll(keepingCapacity: true) }
+        if !self.streams.isEmpty { self.streams.removeAll(keepingCapacity: true) }
         if !self.held.isEmpty { self.held.removeAll() }
         // Clear any stale value, which would otherwise be a dangling pointer for the garbage collector to follow.
         if self.thrown.bits != 0 { self.thrown = .nil }
+    }
+
+    /// Does the same for calls after which the caller uses only the result, so that they can extend their arguments.
+    mutating func beginConsumingCalls() {
+        self.beginCalls()
+        self.pinsValues = false
+        let (usedBytes, limitBytes): (Int, Int) = (self.workspace.arena.usedBytes, self.workspace.limits.memoryBytes)
+        self.collectionThreshold = Swift.min(usedBytes + self.firstThreshold, (usedBytes + limitBytes) / 2)
     }
 
     mutating func forgetPending() {
@@ -228,7 +238,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         self.base = 1
         self.extent = extent
         self.depth = 0
-        self.workspace.arena.pin()
+        if self.pinsValues { self.workspace.arena.pin() }
         unsafe self.next = entry.code
         return try self.runToEnd()
     }

@@ -48,8 +48,10 @@ struct AccumulatorLog {
 extension SliceTable {
     /// The size of the entries after the first at which a log is replaced by its total.
     ///
-    /// It grows with the total, up to the maximum, because a larger total takes longer to decode.
-    private static var pendingBytes: ClosedRange<Int> { 1 << 10...64 << 10 }
+    /// It grows with the total, because a larger total takes longer to decode.
+    private static func pendingBytesLimit(after totalBytes: Int) -> Int {
+        max(1 << 10, min(totalBytes, 64 << 10), totalBytes / 4)
+    }
 
     /// Appends an entry to a log, and replaces the log with its total if it has grown large.
     mutating func log(
@@ -62,7 +64,7 @@ extension SliceTable {
         guard let first = before?.next() else { return unsafe self.append(kind, bytes, to: words) }
         guard !first.kind.isError else { return }
         unsafe self.append(kind, bytes, to: words)
-        let limit: Int = min(max(first.bytes.count, Self.pendingBytes.lowerBound), Self.pendingBytes.upperBound)
+        let limit: Int = Self.pendingBytesLimit(after: first.bytes.count)
         guard unsafe Int(words[1]) - first.bytes.count >= limit else { return }
         var total = ByteBuffer()
         let entries: AccumulatorLog? = unsafe AccumulatorLog(words)
@@ -146,7 +148,7 @@ struct CompiledAccumulator: Sendable {
         var machine = Machine(program: self.program, limits: self.limits, host: Host())
         var value: Value = try self.total(of: log, &machine)
         if let finish = self.finish {
-            machine.beginCalls()
+            machine.beginConsumingCalls()
             value = try machine.call(finish, value)
         }
         var buffer = ByteBuffer()
@@ -176,7 +178,7 @@ struct CompiledAccumulator: Sendable {
                 total = try self.decode(buffer.bytes, in: &machine.workspace.arena)
                 liveBytes = machine.workspace.arena.usedBytes
             }
-            machine.beginCalls()
+            machine.beginConsumingCalls()
             if entry.kind == .value, total == nil { total = try machine.call(self.initial) }
             let value: Value = try self.decode(entry.bytes, in: &machine.workspace.arena)
             if let held = total {
@@ -205,7 +207,8 @@ struct CompiledAccumulator: Sendable {
 
     private func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
         do {
-            return try ValueCodec.decode(bytes, in: &arena, text: .copied)
+            let value: Value = try ValueCodec.decode(bytes, in: &arena, text: .copied)
+            return value.isCollection ? arena.indexed(value) : value
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory
