@@ -122,6 +122,18 @@ class ClockTimers(WithFolder):
         first, *others = eventually(lambda: len(printed()) >= 4 and printed()[:4], "the timer repeats")
         self.assertEqual(others, [first + 30, first + 60, first + 90])
 
+    def test_a_timer_that_is_far_behind_the_clock_does_not_block_the_input(self):
+        append(self.folder, [{"k": 1}])
+        process, printed = self.start(processor("""(process :k (on-event (lambda (e) (emit key) (set-timer 0 :tick :clock true)))
+          (on-timer (lambda (time _name) (set-timer (inc time) :tick :clock true))))"""), *STATE)
+        eventually(printed, "the timer is set")
+
+        append(self.folder, [{"k": 1}])
+
+        eventually(lambda: printed() == [1, 1], "the second record is processed")
+        process.terminate()
+        process.wait(WAIT_SECONDS)
+
     def test_both_kinds_share_names_and_fire_at_the_end(self):
         append(self.folder, [{"k": 1}])
         text = processor("""(process :k
@@ -200,6 +212,14 @@ class Aggregates(WithFolder):
         changed = text.replace("[(get total :n) (get total :sum)]", "(get total :n)").replace(":squares", ":pane (pane) :squares")
         self.assertEqual([row["squares"] for row in self.results(changed, *PAUSE, "--drain", "--parallelism", 3)], [20_000])
         self.assertEqual(self.results(text.replace(":sum 0", ":sum 1"), *PAUSE, "--allow-drop"), [])
+
+    def test_a_total_can_be_a_large_set(self):
+        append(self.folder, [{"k": 1, "v": number // 2} for number in range(80_000)])
+        distinct = ":n (accumulate :v :initial (set) :add conj :merge set-union :result count)"
+
+        rows = self.results(processor(window("(global-window)", distinct), follow=False))
+
+        self.assertEqual([row["n"] for row in rows], [40_000])
 
     def test_an_error_rejects_its_group(self):
         append(self.folder, [{"k": "bad", "v": "one"}] + [{"k": key, "v": 1} for key in ("bad", "good") * 1_000])

@@ -7,8 +7,8 @@ internal import WireFormat
 /// value in it consists of its ``NamedTimers`` and nil, whose write time is the latest event time at which the key's
 /// clock timers changed.
 ///
-/// Timers fire in rounds. A round ends at a fixed time, so that timers that set further timers cannot delay the input
-/// or a checkpoint indefinitely.
+/// Timers fire in rounds. A round has a limited number of timers, so that timers that set further timers cannot delay
+/// the input or a checkpoint indefinitely.
 final class ClockTimers {
     /// A timer that has been removed from the store, whose bytes are valid until the next one is removed.
     struct Due {
@@ -31,6 +31,10 @@ final class ClockTimers {
 
     /// The time up to which timers are being fired, or nil between rounds.
     private var roundEnd: Int64?
+    private var firedCount: Int = 0
+
+    /// The maximum number of timers in a round, except in the last, whose timers cannot set further ones.
+    private static var roundLimit: Int { 4_096 }
 
     /// The earliest event time that is not late for the next stage.
     private var earliestEventTime: Int64 = .min
@@ -43,7 +47,7 @@ final class ClockTimers {
     // MARK: Firing
 
     func beginRound(upTo time: Int64, watermark: Int64) {
-        self.roundEnd = time
+        (self.roundEnd, self.firedCount) = (time, 0)
         guard watermark != WatermarkTracker.none, watermark != WatermarkTracker.end else { return }
         self.earliestEventTime = min(watermark + 1, SliceGrid.timeLimit)
     }
@@ -51,10 +55,11 @@ final class ClockTimers {
     /// Removes the next timer of the round, or returns nil if the round has ended.
     func removeNext() throws(EngineError) -> Due? {
         guard let end = self.roundEnd else { return nil }
-        guard let timer = try self.first(upTo: end) else {
+        guard self.firedCount < Self.roundLimit || end == .max, let timer = try self.first(upTo: end) else {
             self.roundEnd = nil
             return nil
         }
+        self.firedCount += 1
         // The store frees the key together with its last timer.
         self.key.removeAll()
         timer.key.append(to: &self.key)
