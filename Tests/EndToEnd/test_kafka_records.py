@@ -168,6 +168,47 @@ class KafkaRecords(topic_streams.WithTopics):
         self.assertEqual([message[2] for message in self.messages()], [["1"], ["2"], ["3"], 1, 2, 3])
         self.assertIn("receives a list or a map as JSON", log)
 
+    def test_a_csv_message_can_have_several_records(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", b"1,2\n3,4"), (b"a", b'5,6\n"7"x,8\n9,10\n')])
+
+        self.log(stream(":format 'csv", ":format 'json", ":on-error 'skip (map (lambda (r) (first r)))"), *ONCE)
+
+        self.assertEqual(self.read("out"), ["1", "3", "5", "9"])
+
+    def test_a_csv_message_with_only_a_header_causes_a_warning(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", b"x,y"), (b"a", b"x,y\n1,2")])
+
+        self.assertIn("has no record after its header", self.log(stream(":format (csv :header true)", ":format 'json"), *ONCE))
+        self.assertEqual(self.read("out"), [{"x": "1", "y": "2"}])
+
+    def test_the_advice_about_a_tombstone_after_a_keyed_stage_works(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", None)])
+
+        self.assertIn("add :keep-key true", self.failure(stream(":tombstones true", ":tombstones true", "(key-by :id)"), *ONCE))
+        self.log(stream(":tombstones true", ":tombstones true :keep-key true", "(key-by :id)"), *ONCE)
+
+        self.assertEqual([message[1:3] for message in self.messages()], [(b"a", "tombstone")])
+
+    def test_a_sink_without_tombstones_deletes_no_key(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", b"null")])
+
+        self.assertIn("write :format 'json", self.failure(stream("", ":tombstones false"), *ONCE))
+        self.log(stream("", ":tombstones false :format 'json"), *ONCE)
+
+        self.assertEqual([message[1:3] for message in self.messages()], [(b"a", None)])
+
+    def test_a_result_that_updates_cannot_choose_partitions(self):
+        self.create(**{"in": 1, "out": 3})
+        flow = """(define-dataflow d (source s (kafka-topic "in")) (flow f s (group-by :id (aggregate :p (min :p))))
+          (sink f (kafka-topic "out" {})))"""
+
+        self.assertIn("remove :partition-by", self.failure(flow.format(":partition-by :p"), *ONCE))
+        self.log(flow.format(""), *ONCE)
+
     def test_options_without_an_effect_are_refused(self):
         self.create(**{"in": 1, "out": 1})
         batch = '(define-mapreduce j :input (kafka-topic "in" {}) :output (kafka-topic "out" {}) :map (lambda (r) (emit 1 r)))'

@@ -19,6 +19,9 @@ struct RecordDecoder: ~Copyable {
     private var isAfterLastBlock = false
     private var delimiter: RecordDelimiter?
 
+    /// Whether the current message may have further records, which ``nextOfMessage(in:)`` decodes.
+    private(set) var isInMessage: Bool = false
+
     /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
 
@@ -345,7 +348,7 @@ struct RecordDecoder: ~Copyable {
     ) throws -> Bool {
         self.resource = place.resource
         self.recordOffset = place.offset
-        self.hasFields = false
+        (self.hasFields, self.isInMessage) = (false, false)
         let start = unsafe message.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
         self.rawBytes = unsafe Bytes(start: start, count: message.count)
         guard exceededLimit == 0 else {
@@ -372,17 +375,30 @@ struct RecordDecoder: ~Copyable {
             } catch {
                 throw FatalDecodingError(reason: error.description)
             }
-            var isRecord = try self.decodeCSV(in: &arena)
-            if !isRecord {
-                self.isAfterLastBlock = true
-                defer { self.isAfterLastBlock = false }
-                isRecord = try self.decodeCSV(in: &arena)
-                self.recordOffset = place.offset
+            if try self.nextOfMessage(in: &arena) { return true }
+            if case .csv(let dialect) = self.format, dialect.hasHeader, message.count > 0 {
+                self.csv.context.warnings?.report(.headerOnlyMessage) {
+                    "a CSV message has no record after its header; each message is read like a file, so remove "
+                        + ":header true unless each message has a header"
+                }
             }
-            if isRecord, self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
-            return isRecord
+            return false
         }
         return true
+    }
+
+    /// Decodes the next record of a CSV message, or returns false if it has no more.
+    mutating func nextOfMessage(in arena: inout Arena) throws -> Bool {
+        let offset: Int64 = self.recordOffset
+        defer { (self.recordOffset, self.isAfterLastBlock) = (offset, false) }
+        self.isInMessage = true
+        var isRecord: Bool = try self.decodeCSV(in: &arena)
+        if !isRecord {
+            (self.isInMessage, self.isAfterLastBlock) = (false, true)
+            isRecord = try self.decodeCSV(in: &arena)
+        }
+        if isRecord, self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
+        return isRecord
     }
 
     /// Decodes a record from an earlier stage, whose bytes must remain unchanged while the record is in use.

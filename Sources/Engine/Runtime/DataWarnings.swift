@@ -29,6 +29,7 @@ package final class DataWarnings: Hashable, Sendable {
         case untimedTombstone = 512
         case windowsDelimiter = 1_024
         case collectionAsCSV = 2_048
+        case headerOnlyMessage = 4_096
     }
 
     /// The maximum number of distinct subjects for which warnings are reported.

@@ -18,7 +18,9 @@ struct MessageFormatter: ~Copyable {
         self.formatter = formatter
         self.options = options
         self.writesHeaders = writesHeaders
-        self.isPlain = !writesHeaders && options.integerKeyBytes == nil && !options.writesTombstones
+        self.isPlain =
+            !writesHeaders && options.integerKeyBytes == nil && !options.writesTombstones
+            && !options.refusesTombstones
         self.formatter.writesTombstones = options.writesTombstones
         self.formatter.hasConvertedKeys = options.integerKeyBytes != nil
     }
@@ -52,8 +54,14 @@ struct MessageFormatter: ~Copyable {
     ) throws {
         if self.options.writesTombstones, value.has(.nil), key.has(.nil), groupKey.has(.nil) {
             throw InvalidMessage(
-                reason: "a tombstone without a key would delete nothing; to keep the key of the source message, make "
-                    + "(key-by (lambda (record) (message-key))) the last step before the sink"
+                reason: "a tombstone without a key would delete nothing; to keep the key of the source message, add "
+                    + ":keep-key true to the sink, or in a dataflow make (key-by (lambda (record) (message-key))) the "
+                    + "step before the sink"
+            )
+        }
+        if self.options.refusesTombstones, value.has(.nil), !self.formatter.representsNil {
+            throw InvalidMessage(
+                reason: "a nil record would be a tombstone, but the sink has :tombstones false; write :format 'json"
             )
         }
         self.headers.removeAll(keepingCapacity: true)

@@ -65,6 +65,9 @@ struct StreamFormatter: ~Copyable {
         }
     }
 
+    /// Whether a message can have nil as its value without being a tombstone.
+    var representsNil: Bool { self.format == .json || self.format == .stored }
+
     /// Whether each map record is written as one line of JSON.
     var writesRecordLines: Bool { self.form == .lines && self.writesMapsAsJSON }
 

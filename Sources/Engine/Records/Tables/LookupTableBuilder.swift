@@ -78,9 +78,9 @@ package struct LookupTableBuilder: ~Copyable {
         }
         let place = RecordPlace(resource: name, offset: message.position)
         _ = try self.addRecord { decoder, arena in
-            _ = try unsafe decoder.decode(value, at: place, exceededLimit: message.exceededLimit, in: &arena)
-            return true
+            try unsafe decoder.decode(value, at: place, exceededLimit: message.exceededLimit, in: &arena)
         }
+        while try self.addRecord({ decoder, arena in try decoder.isInMessage && decoder.nextOfMessage(in: &arena) }) {}
     }
 
     package consuming func finish() -> LookupTable {

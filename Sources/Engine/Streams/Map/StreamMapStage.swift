@@ -246,6 +246,11 @@ package struct StreamMapStage: ~Copyable {
             try unsafe decoder.decode(stored: value, at: place, in: &arena)
             return true
         }
+        while self.messageDecoder.decoder.isInMessage {
+            _ = try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) { decoder, arena in
+                try decoder.nextOfMessage(in: &arena)
+            }
+        }
         return true
     }
 

@@ -24,6 +24,9 @@ package struct MessageOptions: Sendable {
     /// Whether a nil record is written as a message without a value, also in a format that can represent nil.
     package var writesTombstones = false
 
+    /// Whether a nil record is an error in a format that cannot represent nil.
+    package var refusesTombstones: Bool = false
+
     /// The field of a record that holds the number of its partition.
     package var partitionField: [UInt8]?
 
@@ -39,6 +42,7 @@ package struct MessageOptions: Sendable {
         guard let sink, sink.hasMessages else { return }
         self.keepsKey = if case .boolean(let keeps)? = sink.option("keep-key") { keeps } else { !isRekeyed }
         self.writesTombstones = sink.hasTombstones
+        self.refusesTombstones = sink.option("tombstones") == .boolean(false)
         self.partitionField = sink.option("partition-by")?.optionText.map { Array($0.utf8) }
         self.integerKeyBytes = ["int32": 4, "int64": 8][sink.option("key-format")?.optionText ?? ""]
         switch sink.option("keep-headers") {

@@ -291,6 +291,12 @@ final class DataflowPlanner {
             let message = "\(sink.input) updates because of \(updates.cause), so its messages can only be JSON"
             throw QueryError("updating-result", message, help: "write :format 'json", at: range)
         }
+        if sink.call.hasMessages, sink.call.options.contains(where: { $0.name == "partition-by" }) {
+            let message: String =
+                "\(sink.input) updates because of \(updates.cause), so a row that moves to another partition would "
+                + "remain in the old one"
+            throw QueryError("updating-result", message, help: "remove :partition-by, or \(updates.help)", at: range)
+        }
         guard sink.call.traits.contains(.upserts) else {
             throw QueryError(
                 "updating-result",
