@@ -47,6 +47,15 @@ class Parameters(harness.WithDirectory):
 
         self.assertEqual(self.printed(program, "--overwrite", "--processes", "2"), ["sum\t3"])
 
+    def test_the_advice_about_a_closure_over_results_works(self):
+        program = SEPARATE + """(define-mapreduce (add f) :input (distributed-files "start" :format 'json) :output (stdout)
+            :map (lambda (row) (emit "count" (f))))
+            (define (counter rows) (lambda () (count rows)))
+            (let ((results (job:get-results (submit-job (double 1))))) (await (submit-job (add (counter ROWS)))))"""
+
+        self.assertIn("capture (concat results)", self.run_program(program.replace("ROWS", "results"), "--overwrite").stderr)
+        self.assertEqual(self.printed(program.replace("ROWS", "(concat results)"), "--overwrite"), ["count\t1"])
+
     def test_a_dataflow_has_parameters(self):
         program = """(define-dataflow (scale factor) (source rows (distributed-files "start" :format 'json))
             (flow scaled rows (map (lambda (row) {:x (* factor (get row :value))}))) (sink scaled (stdout :format 'json)))
@@ -137,6 +146,19 @@ class Restarts(unittest.TestCase):
         result = self.restarted(doubling('(str "side-" (mod n 2))', "true") + BY_RESULTS, start="side-0")
 
         self.assertIn("the program has overwritten its input", result["failure"])
+
+    def test_an_overwritten_input_is_recognised_by_its_wildcard(self):
+        program = doubling('(str "side-" (mod n 2))', "true").replace("(folder (dec n))", '(str (folder (dec n)) "*/part-*")')
+
+        self.assertIn("the program has overwritten its input", self.restarted(program + BY_RESULTS, start="side-0")["failure"])
+
+    def test_a_printing_job_is_not_repeated_on_overwritten_input(self):
+        printing = """(define-mapreduce show :input (distributed-files "side-0" :format 'json) :output (stdout)
+            :map (lambda (row) (emit "start" (get row :value)))) (await (submit-job show))"""
+
+        result = self.restarted(doubling('(str "side-" (mod n 2))', "true") + printing + BY_COUNTERS, start="side-0")
+
+        self.assertIn("job show must run again, but the program has overwritten its input", result["failure"])
 
     def test_rounds_run_again_after_an_argument_has_changed(self):
         program = SEPARATE.replace("(double n)", "(double n _token)")

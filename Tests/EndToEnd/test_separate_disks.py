@@ -30,6 +30,12 @@ CREATE TABLE seconds (second BIGINT, total BIGINT) WITH (path = '{output}', form
 INSERT INTO seconds SELECT second, sum(n) FROM tumble(log, sent, INTERVAL '1 s') GROUP BY window_start, window_end, second"""
 COPY = """(define-stream-processor copy :source (distributed-files "{input}" :format 'json {options})
   :sink (distributed-path "{output}" :format 'json) :time (lambda (record) 0) (filter :n))"""
+ROUND = """(define-mapreduce (train value) :input (distributed-files "{input}/start.txt")
+  :output (distributed-path "{input}/model" :format 'json :overwrite true) :map (lambda (line) (emit line value)))
+(define model (get (first (job:get-results (submit-job (train {value})))) :value))"""
+USE_MODEL = """(define-stream-processor use :source (distributed-files "{shared}/events.json" :format 'json :follow true)
+  :sink (distributed-path "{shared}/out" :format 'json) :time (lambda (record) 0) (map (lambda (record) (update record :n + model))))
+(await (submit-job use))"""
 OFTEN = ("--checkpoint-interval", "500ms")
 
 
@@ -323,6 +329,35 @@ class OtherJobs(WithHosts):
         report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"))
 
         self.assertIn("nodes 1, 2 have different partitions", report)
+
+    def test_an_empty_result_beside_older_partitions_causes_a_warning(self):
+        self.append(1, "day=1/part-00000.json", '{"n": 1}\n')
+        self.append(2, ".keep", "")
+        query = "SELECT sum(n) FROM '{input}'"
+        self.assertNotIn("empty result", self.ended(self.start(query, "", "before")))
+
+        self.append(2, "_SUCCESS", "")
+
+        self.assertIn("node 2 has an empty result", self.ended(self.start(query, "", "after")))
+
+    def test_a_new_manager_does_not_use_the_rounds_of_an_older_program(self):
+        for number in (1, 2, 3):
+            self.append(number, "start.txt", "x\n")
+            subprocess.run([WEIR, "run", self.write("older.fl", ROUND.format(input=self.name, value=500))], check=True,
+                           cwd=self.directory / f"disk-{number}", capture_output=True, timeout=WAIT_SECONDS)
+        events = self.write(f"{self.name}/events.json", '{"n": 10}\n')
+        job = self.submit("model.fl", (ROUND + USE_MODEL).format(input=self.name, value=1, shared=events.parent), *OFTEN)
+
+        def numbers():
+            return sorted(json.loads(line)["n"] for path in events.parent.glob("out/part*") for line in path.read_text().splitlines())
+
+        eventually(numbers, "the stream uses the model")
+        self.nodes[self.job(job)["manager"] - 1].kill()
+        with events.open("a") as file:
+            file.write('{"n": 20}\n')
+
+        eventually(lambda: len(numbers()) == 2, "another node continues the stream")
+        self.assertEqual(numbers(), [11, 21])
 
     def test_partial_input_is_accepted_on_request_and_degrades_the_job(self):
         books = self.write_books()

@@ -31,6 +31,7 @@ struct BatchRuns {
     var isInHandler = false
     var storeSinkCount = 0
     var history = RoundHistory()
+    var originalInputs = OriginalInputs()
 
     /// A hash of the arguments of all jobs so far, or nil before the first job with parameters.
     var argumentsHash: UInt64?
@@ -81,6 +82,9 @@ extension ProgramContext {
         let names: [String] = [definition.name] + (definition.inputs + definition.sinks).flatMap(\.names)
         let key: String = recorder.nextKey(names + self.identity(of: arguments))
         batch.key = key
+        let footprint: JobFootprint = definition.footprint(stopsWhenIdle: false)
+        let hasRounds: Bool = !self.program.jobsWithParameters.isEmpty
+        self.batchRuns.withLock { $0.originalInputs.add(footprint, key: key, matchesWildcards: hasRounds) }
         guard let entry = recorder.ledger[key], entry.isFinished else { return batch }
         batch.isStale = self.isReplaced(definition, entry, recorder)
         guard batch.isStale || !self.hasLostOutput(definition, entry, recorder) else { return batch }
@@ -184,7 +188,9 @@ extension ProgramContext {
         let isNewWork = batch.isFromHandler || repetition == .runForNewInput
         let proposed = isNewWork ? nil : self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" }
         var attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
-        attempt?.directories = definition.directories
+        let directories: [String] = definition.directories
+        attempt?.directories = directories
+        attempt?.entry.overwrittenReaders = self.batchRuns.withLock { $0.originalInputs.readers(of: directories) }
         let caller = ConnectorCaller(
             outputID: attempt?.entry.outputID ?? proposed,
             warn: warn,

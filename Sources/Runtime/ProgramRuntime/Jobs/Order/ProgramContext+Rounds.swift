@@ -26,11 +26,6 @@ struct RoundHistory {
     }
 
     mutating func noteRepeated() { self.stale.outputs = [] }
-
-    /// Returns whether a job before the one with the given key writes the directory.
-    func hasWriter(of directory: String, before key: String) -> Bool {
-        self.rounds.prefix { $0.key != key }.contains { $0.definition.directories.contains(directory) }
-    }
 }
 
 extension ProgramDefinition {
@@ -79,18 +74,14 @@ extension ProgramContext {
 
     /// Refuses to repeat a job whose input has been overwritten by the program, and cannot be computed again.
     func checkInputs(of definition: ProgramDefinition, key: String, at range: SourceRange) throws(EvaluationError) {
-        guard let ledger = self.options.streaming.batches?.ledger, let entry = ledger[key] else { return }
-        for case .files(let pattern, _) in definition.footprint(stopsWhenIdle: false).snapshots {
-            let ends: [String.Index] = pattern.indices.filter { pattern[$0] == "/" } + [pattern.endIndex]
-            for directory in ends.map({ String(pattern[..<$0]) })
-            where ledger.hasWritten(BatchRecorder.name(ofDirectory: directory), since: entry)
-                && !self.batchRuns.withLock({ $0.history.hasWriter(of: directory, before: key) })
-            {
-                let message: String =
-                    "job \(definition.name) must run again, but the program has overwritten its input '\(directory)'; "
-                    + "restore that input, write the rounds to other directories, and submit the program again"
-                throw EvaluationError(.host(message: message), at: range)
-            }
+        guard self.options.streaming.batches?.ledger.overwrittenReaders.contains(key) == true else { return }
+        let patterns: [String] = definition.footprint(stopsWhenIdle: false).snapshots.compactMap {
+            if case .files(let pattern, _) = $0 { "'\(pattern)'" } else { nil }
         }
+        let message: String =
+            "job \(definition.name) must run again, but the program has overwritten its input "
+            + "\(patterns.joined(separator: " or ")); restore that input, write the rounds to other directories, and "
+            + "submit the program again"
+        throw EvaluationError(.host(message: message), at: range)
     }
 }

@@ -236,6 +236,7 @@ package struct BatchAttempt: Sendable {
         entry.tickets = Set(tickets)
         let number: Int = self.recorder.ledger.lastCommit + 1
         for path in self.directories { entry.commits[BatchRecorder.name(ofDirectory: path)] = number...number }
+        entry.overwrittenReaders.subtract(self.recorder.ledger.overwrittenReaders)
         try self.recorder.record(entry.line)
     }
 

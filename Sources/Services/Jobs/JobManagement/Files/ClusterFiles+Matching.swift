@@ -28,9 +28,10 @@ extension ClusterFiles {
             }
             let survey = try self.survey(selection.patterns, roster)
             var search = ClusterListing(listing, selection, survey, roster, self.listings)
+            let outputs: [String] = self.state.withLock { $0.outputs }
             let files =
                 Self.haveOneView(survey, roster) && !selection.isPerNode
-                ? nil : try search.run(outputs: self.state.withLock { $0.outputs }, local: local)
+                ? nil : try search.run(outputs: outputs, local: local)
             if files != nil { try self.checkIsWanted() }
             let evidence: AbsentNodeRule.Evidence =
                 survey.isEvidentlyShared || search.isOwnOutput ? .shared : files?.isSpread == true ? .spread : .unknown
@@ -41,7 +42,11 @@ extension ClusterFiles {
             if let reason = search.missing { throw ConnectorError(.user, retry: .never, reason) }
             guard let files else { return try local(selection.patterns) }
             for remark in search.remarks { note(remark) }
-            if !survey.isOneDisk, let text = files.partitionWarning { self.warn(text, noting: note) }
+            if !survey.isOneDisk,
+                let text = files.partitionWarning ?? search.emptyResultWarning(files, outputs: outputs)
+            {
+                self.warn(text, noting: note)
+            }
             try self.remember(files, search, isShared: evidence == .shared)
             return files.splits
         }

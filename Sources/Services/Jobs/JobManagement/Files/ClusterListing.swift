@@ -86,6 +86,22 @@ struct ClusterListing {
         return input
     }
 
+    /// Returns a warning if a node has an empty result in a directory of which other nodes have partitions.
+    func emptyResultWarning(_ input: UnitedFiles, outputs: [String]) -> String? {
+        guard !self.selection.isPerNode, !self.isOwnOutput else { return nil }
+        let results = input.partitionedOutputs.sorted { $0.key < $1.key }.prefix(Self.settledSites)
+        for (directory, holders) in results where !outputs.contains(NodePath.path(of: String(directory))) {
+            let others: [ReplicaID] = self.nodes.filter { !holders.contains($0) }
+            guard !others.isEmpty else { continue }
+            let marker = FilePatterns(patterns: ["\(directory)/_SUCCESS"], isRecursive: false)
+            let locality = self.survey.locality(of: marker.parts, among: others, isVital: false)
+            guard let node = others.first(where: { locality.input(of: $0) != nil }) else { continue }
+            return "node \(node) has an empty result in '\(directory)', and the partitions of other nodes are read; a "
+                + "job overwrites only the files of one node, so remove any results of earlier runs"
+        }
+        return nil
+    }
+
     // MARK: Listing
 
     /// Names the files of each disk after its first node, so that equal paths are different files.

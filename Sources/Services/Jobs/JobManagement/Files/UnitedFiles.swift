@@ -98,23 +98,40 @@ struct UnitedFiles: Sendable {
         }
     }
 
+    /// The directories that contain the partitions of a job's output, with the nodes that have the first of them.
+    var partitionedOutputs: [Substring: Set<ReplicaID>] {
+        var outputs: [Substring: Set<ReplicaID>] = [:]
+        for (split, site) in zip(self.splits, self.siteIndices) where split.resource.utf8.contains(UInt8(ascii: "=")) {
+            guard let directory = Self.output(of: split, isPartitioned: true), outputs[directory] == nil,
+                directory != Self.output(of: split, isPartitioned: false)
+            else { continue }
+            outputs[directory] = self.sites[site]
+        }
+        return outputs
+    }
+
     private func division(ofPartitions: Bool) -> (directory: String, nodes: [ReplicaID])? {
         guard self.sites.count > 1 else { return nil }
         var known: [Substring: Set<ReplicaID>] = [:]
         for (split, site) in zip(self.splits, self.siteIndices) {
-            guard let slash = split.resource.utf8.lastIndex(of: UInt8(ascii: "/")) else { continue }
-            let name = split.resource[split.resource.index(after: slash)...]
-            // A job pads the numbers of its parts, unlike a user who names files part-1 and part-2.
-            guard name.hasPrefix(Self.partPrefix) else { continue }
-            var directory = split.resource[..<slash]
-            while ofPartitions, let last = directory.lastIndex(of: "/"), directory[last...].contains("=") {
-                directory = directory[..<last]
-            }
+            guard let directory = Self.output(of: split, isPartitioned: ofPartitions) else { continue }
             let nodes = known[directory] ?? self.sites[site]
             if nodes != self.sites[site] { return (String(directory), nodes.union(self.sites[site]).sorted()) }
             known[directory] = nodes
         }
         return nil
+    }
+
+    /// Returns the output directory of the job that has written a file, or nil if it is no part file.
+    private static func output(of split: Split, isPartitioned: Bool) -> Substring? {
+        guard let slash = split.resource.utf8.lastIndex(of: UInt8(ascii: "/")) else { return nil }
+        // A job pads the numbers of its parts, unlike a user who names files part-1 and part-2.
+        guard split.resource[split.resource.index(after: slash)...].hasPrefix(Self.partPrefix) else { return nil }
+        var directory = split.resource[..<slash]
+        while isPartitioned, let last = directory.lastIndex(of: "/"), directory[last...].contains("=") {
+            directory = directory[..<last]
+        }
+        return directory
     }
 
     private static func files(of list: List) -> [File] {

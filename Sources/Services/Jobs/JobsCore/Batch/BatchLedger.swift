@@ -23,6 +23,9 @@ package struct BatchLedger: Sendable {
         /// The numbers of the job's first and last commit to each directory, which increase through all runs.
         package var commits: [String: ClosedRange<Int>] = [:]
 
+        /// The keys of the jobs whose original input the job's commit changes.
+        package var overwrittenReaders: Set<String> = []
+
         /// The numbers of input records, output records and output bytes, or nil if the job has not finished.
         package var counts: [Int64]?
 
@@ -48,6 +51,7 @@ package struct BatchLedger: Sendable {
             fields += self.tickets.map { "t" + $0 }
             fields += self.intermediates.map { "i" + $0 }
             fields += self.commits.map { "w\($0.value.upperBound) \($0.key)" }
+            fields += self.overwrittenReaders.map { "o" + $0 }
             if let counts { fields.append("f" + counts.map { String($0) }.joined(separator: " ")) }
             fields += self.counters.map { name, value in
                 var field: [UInt8] = Array("c\(value) ".utf8)
@@ -74,6 +78,9 @@ package struct BatchLedger: Sendable {
     private var commits: [String: Int] = [:]
     package private(set) var lastCommit: Int = 0
 
+    /// The keys of the jobs that cannot be repeated, because the program has changed their original input.
+    package private(set) var overwrittenReaders: Set<String> = []
+
     package init() {}
 
     package static func isLine(_ text: String) -> Bool { text.hasPrefix(self.prefix) }
@@ -85,11 +92,6 @@ package struct BatchLedger: Sendable {
     /// Returns whether another job has started to commit to a directory after the entry's job last did.
     package func isReplaced(_ entry: Entry) -> Bool {
         entry.commits.contains { self.commits[$0.key, default: 0] > $0.value.upperBound }
-    }
-
-    /// Returns whether any job has started to commit to the directory since the entry's job first committed.
-    package func hasWritten(_ directory: String, since entry: Entry) -> Bool {
-        entry.commits.values.contains { self.commits[directory, default: 0] >= $0.lowerBound }
     }
 
     /// Merges a line, and ignores any other text.
@@ -116,6 +118,7 @@ package struct BatchLedger: Sendable {
             case "t": self.entries[index].tickets.insert(value)
             case "i": self.entries[index].intermediates.insert(value)
             case "f": self.entries[index].counts = words.compactMap { Int64($0) }
+            case "o": self.overwrittenReaders.insert(value)
             case "u": self.entries[index].upstream = Int64(value)
             case "c":
                 guard words.count == 2, let name = PercentEncoding.decoded(words[1].utf8, plusIsSpace: false) else {
