@@ -19,6 +19,13 @@ import Testing
         )
     }
 
+    @Test func `warnings that are not shown cause no error`() {
+        let checked = Frontend.check(SourceFile.make(String(repeating: "(let ((unused 1)) 2)\n", count: 300)))
+
+        #expect(checked.diagnostics.last?.code == "too-many-problems")
+        #expect(checked.diagnostics.allSatisfy { $0.severity == .warning })
+    }
+
     @Test func `tabs keep their width above the caret, and columns count scalars`() {
         let source = SourceFile.make("\t\"é\" x")
         let diagnostic = Diagnostic(.warning, "code", "message", at: SourceRange(start: 6, end: 7))

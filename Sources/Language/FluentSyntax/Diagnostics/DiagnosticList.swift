@@ -51,7 +51,7 @@ struct DiagnosticList {
         if self.droppedCount > 0, let last = sorted.last {
             sorted.append(
                 Diagnostic(
-                    .error,
+                    self.hasErrors ? .error : .warning,
                     "too-many-problems",
                     "\(self.droppedCount) more problems are not shown",
                     help: "fix the problems above and check again",
