@@ -70,6 +70,11 @@ class Streams(unittest.TestCase):
     test_a_recreated_output_is_reported = scenario(COUNT, "recreateOutput")
 
 
+class Rounds(unittest.TestCase):
+    test_a_restart_repeats_no_round_and_counts_each_record_once = scenario(
+        "rounds fl count topic bucket 2", "batch-committed+batch-committed")
+
+
 class Views(unittest.TestCase):
     # The removal of this pipeline drops its secret, and checks that no slot remains.
     test_layers_apply_each_change_once_and_drop_their_slot_with_the_secret = scenario(

@@ -75,7 +75,9 @@ final class Faults {
             self.world.pause(duration)
         }
         switch kind {
-        case .killAtFailpoint: self.armed.append((random.pick(Self.failpoints), random.chance(percent: 30)))
+        case .killAtFailpoint:
+            let point = plan.shape == .rounds ? .batchCommitted : random.pick(Self.failpoints)
+            self.armed.append((point, random.chance(percent: 30)))
         case .upgrade: self.hosts.upgrade()
         case .restartAll: self.hosts.withoutPower(last)
         case .outage: self.world.duringOutage(of: system, last)

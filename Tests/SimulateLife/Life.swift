@@ -48,6 +48,7 @@ final class Life {
         case .local: LocalStream(self)
         case .job, .chain: ClusterStreams(self)
         case .views: Views(self)
+        case .rounds: Rounds(self)
         }
 
     init(_ world: World) {

@@ -37,7 +37,7 @@ struct Event: CustomStringConvertible {
 
 /// The pipeline and the events that a seed chooses.
 struct LifePlan: CustomStringConvertible {
-    enum Shape: String, CaseIterable { case local, job, chain, views }
+    enum Shape: String, CaseIterable { case local, job, chain, views, rounds }
     enum Language: String { case fl, sql }
     enum Operation { case copy, count, window }
     enum Source { case topic, database }
@@ -75,12 +75,12 @@ struct LifePlan: CustomStringConvertible {
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
         let shape = shape ?? chosen
         self.shape = shape
-        self.language = shape == .views ? .sql : random.pick([.fl, .sql])
+        self.language = shape == .views ? .sql : shape == .rounds ? .fl : random.pick([.fl, .sql])
         self.operation = shape == .views ? .count : shape == .chain ? .window : random.pick([.copy, .count, .window])
         self.source = shape == .views && random.chance(percent: 60) ? .database : .topic
         let isUpdating = self.language == .sql && self.operation == .count
         let other: Sink = !isUpdating ? .bucket : shape == .job ? .map : .topic
-        self.sink = shape == .views ? .view : random.pick([.topic, .topic, other])
+        self.sink = shape == .views ? .view : shape == .rounds ? .bucket : random.pick([.topic, .topic, other])
         self.workerCount = random.pick([1, 1, 2, 2, 3, 4])
         self.nodeCount = shape == .local ? 1 : random.pick([3, 3, 3, 4])
         self.intervalMilliseconds = random.pick([500, 1_000, shape == .views ? 2_000 : 10_000, 2_000, nil, nil])
@@ -105,6 +105,7 @@ struct LifePlan: CustomStringConvertible {
                 self.events.append(Event(number: self.events.count, kind: .upgrade, time: moment, seed: 0))
             }
         }
+        guard self.shape != .rounds else { return }
         let lasting = self.shape == .local ? [] : NodeExperiments.kinds
         for kinds in [lasting, self.experiments, self.lastExperiments]
         where !kinds.isEmpty && random.chance(percent: 40) {
@@ -115,6 +116,13 @@ struct LifePlan: CustomStringConvertible {
     }
 
     private var overlappingKinds: [EventKind] {
+        guard self.shape != .rounds else {
+            return [
+                .killWorker, .killWorker, .killAtStart, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
+                .fillDisk, .outage, .loseResponses, .killNode, .stopNode, .restartAll, .freezeNode, .isolateNode,
+                .breakLink, .loseRoute, .slowNetwork,
+            ]
+        }
         var kinds: [EventKind] = [
             .killWorker, .killAtStart, .killAtFailpoint, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
             .fillDisk, .outage, .loseResponses, .addField, .rescale,
@@ -146,6 +154,7 @@ struct LifePlan: CustomStringConvertible {
                 .fenceLate, .pauseNodes,
             ] + (self.sink == .topic && self.language == .sql ? [.renameSink, .renameSink] : [])
         case .views: [.watchOutage, .restartInOutage]
+        case .rounds: []
         }
     }
 

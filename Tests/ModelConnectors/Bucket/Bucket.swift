@@ -38,6 +38,9 @@ package struct Bucket: ModelState {
             .sorted { $0.key < $1.key }.map { ($0.key, $0.value.bytes) }
     }
 
+    /// Returns the modification time of the object at a URL, or nil if there is none.
+    package func modifiedAt(_ url: String) -> Int64? { self.stored[url]?.modifiedAt }
+
     /// The URL of each upload that has been neither completed nor aborted.
     ///
     /// An upload without parts is omitted, because a late request can start one after its writer has ended.
