@@ -71,14 +71,14 @@ import Testing
             (define-stream-processor keyed :source (kafka-topic "events")
               (process :k (on-event (lambda (event)
                 (when (= (:v event) 0) (set-state (set (range 3000))))
-                (emit (contains? state (:v event)))))))
+                (emit {:key key :seen (contains? state (:v event))})))))
             """
         let run = try KeyedRun(.process(timeToLive: timeToLive, program: program), parallelism: 1)
 
         for time in [0, 100, 149, 150] as [Int64] { try run.read([StreamEvent(key: "a", value: time, time: time)]) }
         try run.advance(to: 150)
 
-        #expect(run.takeOutputs().values.joined().count { $0.text == "true" } == (timeToLive == nil ? 4 : 3))
+        #expect(run.takeOutputs().values.joined().count { $0.text.contains("true") } == (timeToLive == nil ? 4 : 3))
     }
 
     @Test func `a map in a decoded state alternates between two buffers`() throws {

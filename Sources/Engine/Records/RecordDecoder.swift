@@ -225,23 +225,6 @@ struct RecordDecoder: ~Copyable {
         throw error
     }
 
-    /// Returns whether a line contains only JSON whitespace.
-    @inline(__always)
-    private static func isBlank(_ line: Bytes) -> Bool {
-        guard line.count > 0 else { return true }
-        return line[0] <= UInt8(ascii: " ") && Self.hasOnlySpace(line)
-    }
-
-    private static func hasOnlySpace(_ line: Bytes) -> Bool {
-        for index in 0..<line.count {
-            switch line[index] {
-            case UInt8(ascii: " "), UInt8(ascii: "\t"), UInt8(ascii: "\r"): continue
-            default: return false
-            }
-        }
-        return true
-    }
-
     @inline(__always)
     private mutating func decodeJSON(
         in arena: inout Arena,
@@ -288,8 +271,6 @@ struct RecordDecoder: ~Copyable {
             throw JSONRecordError(error, in: self.rawBytes, isLine: true)
         }
     }
-
-    private static func isContainer(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "{") || byte == UInt8(ascii: "[") }
 
     @inline(__always)
     private mutating func fillAbsentFields() {
@@ -432,12 +413,6 @@ struct RecordDecoder: ~Copyable {
             writesText: true,
             in: &arena
         )
-    }
-
-    /// Returns the number of bytes from `end` to the end of its memory page, all of which are safe to read.
-    private static func readableCount(after end: UnsafePointer<UInt8>) -> Int {
-        let offset = Int(UInt(bitPattern: end) & 4_095)
-        return offset == 0 ? 0 : 4_096 - offset
     }
 
     @inline(__always)

@@ -36,12 +36,16 @@ struct MessageFormatter: ~Copyable {
         source: MessageMetadata?,
         timestamp: Int64,
         to block: OutputBlock
-    ) throws {
+    ) throws(InvalidMessage) {
         let groupKey = self.options.keepsKey ? source?.key.map { Value(.string, text: $0) } ?? .nil : groupKey
         guard self.isPlain else {
             return try self.appendMessage(key, value, groupKey: groupKey, source, timestamp: timestamp, to: block)
         }
-        try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
+        do {
+            try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
+        } catch {
+            throw .value(error)
+        }
     }
 
     private mutating func appendMessage(
@@ -51,16 +55,16 @@ struct MessageFormatter: ~Copyable {
         _ source: MessageMetadata?,
         timestamp: Int64,
         to block: OutputBlock
-    ) throws {
+    ) throws(InvalidMessage) {
         if self.options.writesTombstones, value.has(.nil), key.has(.nil), groupKey.has(.nil) {
-            throw InvalidMessage(
+            throw .options(
                 reason: "a tombstone without a key would delete nothing; to keep the key of the source message, add "
                     + ":keep-key true to the sink, or in a dataflow make (key-by (lambda (record) (message-key))) the "
                     + "step before the sink"
             )
         }
         if self.options.refusesTombstones, value.has(.nil), !self.formatter.representsNil {
-            throw InvalidMessage(
+            throw .options(
                 reason: "a nil record would be a tombstone, but the sink has :tombstones false; write :format 'json"
             )
         }
@@ -69,7 +73,7 @@ struct MessageFormatter: ~Copyable {
             let partition = try Self.partition(of: value, field: field, among: block.partitionCount)
             MessageHeaders.start(&self.headers, partition: partition)
         }
-        try self.addHeaders(of: value, source)
+        do { try self.addHeaders(of: value, source) } catch { throw .value(error) }
         var key = key
         if let byteCount = self.options.integerKeyBytes, !key.has(.nil) || !groupKey.has(.nil) {
             let number = try Self.integer(ofKey: key.has(.nil) ? groupKey : key, byteCount: byteCount)
@@ -79,35 +83,39 @@ struct MessageFormatter: ~Copyable {
             }
             key = Value(.string, text: self.text.bytes)
         }
-        try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
+        do {
+            try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
+        } catch {
+            throw .value(error)
+        }
         unsafe self.headers.withUnsafeBytes { unsafe block.appendHeaders($0) }
     }
 
-    private static func partition(of record: Value, field: [UInt8], among count: Int?) throws -> Int64 {
+    private static func partition(of record: Value, field: [UInt8], among count: Int?) throws(InvalidMessage) -> Int64 {
         let found: Value = record.field(named: field) ?? Value.nil
         guard found.has(.integer) else {
             let option = ":partition-by :\(String(decoding: field, as: UTF8.self))"
             // The partitioner could place the tombstone in another partition than the message that it deletes.
             guard !record.has(.nil) else {
-                throw InvalidMessage(
+                throw .options(
                     reason: "\(option) cannot place a tombstone, which has no fields; remove the option"
                 )
             }
-            throw InvalidMessage(reason: "\(option) needs an integer, but the field is \(found.tag.typeName)")
+            throw .options(reason: "\(option) needs an integer, but the field is \(found.tag.typeName)")
         }
         if let count, found.integer < 0 || found.integer >= Int64(count) {
-            throw InvalidMessage(reason: OutputPartitioning.absence(of: found.integer, among: count))
+            throw .options(reason: OutputPartitioning.absence(of: found.integer, among: count))
         }
         return found.integer
     }
 
     /// Returns the number of a key, which is decimal text if it comes from a source message.
-    private static func integer(ofKey key: Value, byteCount: Int) throws -> Int64 {
+    private static func integer(ofKey key: Value, byteCount: Int) throws(InvalidMessage) -> Int64 {
         let number: Int64? = key.has(.integer) ? key.integer : key.has(.string) ? Self.decimal(key.text) : nil
         if let number, byteCount == 8 || Int32(exactly: number) != nil { return number }
         let (format, found) = (":key-format 'int\(8 * byteCount)", number.map { "\($0)" } ?? key.tag.typeName)
         let advice = key.has(.string) ? "; to keep such keys from a topic, add \(format) to the source too" : ""
-        throw InvalidMessage(
+        throw .options(
             reason: "\(format) needs an integer of \(8 * byteCount) bits, but the key is \(found)\(advice)"
         )
     }
@@ -163,15 +171,18 @@ extension MessageOptions {
     }
 }
 
-/// An error that reports a record whose partition or key does not suit the options of its sink.
-private struct InvalidMessage: Error {
-    let reason: String
-}
+/// The reason why a record cannot be written as a message.
+enum InvalidMessage: Error {
+    case value(ValueWalkError)
 
-extension Error {
-    /// Converts an error of a ``MessageFormatter`` to an error of the program.
+    /// The record's partition or key does not suit the options of its sink.
+    case options(reason: String)
+
+    /// Converts the error to an error of the program.
     func code(operation: String, expected: String) -> EvaluationError.Code {
-        if let error = self as? ValueWalkError { return error.code(operation: operation, expected: expected) }
-        return .invalidArgument(operation: operation, reason: (self as? InvalidMessage)?.reason ?? "\(self)")
+        switch self {
+        case .value(let error): error.code(operation: operation, expected: expected)
+        case .options(let reason): .invalidArgument(operation: operation, reason: reason)
+        }
     }
 }

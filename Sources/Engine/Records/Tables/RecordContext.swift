@@ -271,7 +271,7 @@ final class SideStream {
     }
 
     /// Appends a record, formatted as in a stream without a window.
-    func append(_ record: Value, time: Int64, source: MessageMetadata?) throws {
+    func append(_ record: Value, time: Int64, source: MessageMetadata?) throws(InvalidMessage) {
         try self.formatter.append(
             key: .nil,
             value: record,

@@ -80,11 +80,15 @@ struct WindowHost: ~Copyable, MachineHost {
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
-        do {
+        do throws(InvalidMessage) {
             if let emitted = self.emitted {
                 self.keyBytes.removeAll()
-                if self.keepsKeys { try ValueCodec.encode(self.groupKey, into: &self.keyBytes) }
-                return try emitted.append(value, time: self.window.end - 1, key: self.keyBytes.bytes)
+                do throws(ValueWalkError) {
+                    if self.keepsKeys { try ValueCodec.encode(self.groupKey, into: &self.keyBytes) }
+                    return try emitted.append(value, time: self.window.end - 1, key: self.keyBytes.bytes)
+                } catch {
+                    throw .value(error)
+                }
             }
             try self.messages.append(
                 key: key,
