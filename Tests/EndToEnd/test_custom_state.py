@@ -154,6 +154,23 @@ class ClockTimers(WithFolder):
 
         self.assertEqual((result["n"], result["window-start"]), (1, START + 60_000))
 
+    def test_the_timer_of_an_idle_source_is_not_late_if_it_follows_the_union(self):
+        (self.folder / "idle.jsonl").write_text(json.dumps({"k": 1, "ts": START}) + "\n")
+        append(self.folder, [{"k": 9}])
+        options = ':follow true) :time :ts :watermark (bounded-out-of-orderness 0) :idle-after "300 ms"'
+        _, printed = self.start(f"""(define-dataflow d
+          (source a (distributed-files "idle.jsonl" {options}) (source b (distributed-files "in.jsonl" {options})
+          (flow t (union a b) (process :k (on-event (lambda (_e) (when (= key 1) (set-timer (+ (clock-time) 1500) :clock true))))
+                                          (on-timer (lambda (_time) (emit {{:k key}})))))
+          (flow w t (window (tumbling-window "1 s") (group-by :k (aggregate :n (count))))) (sink w (stdout)))""")
+        started = now()
+
+        def advanced():
+            append(self.folder, [{"k": 9, "ts": START + 10 * (now() - started)}])
+            return printed()
+
+        self.assertEqual([(row["k"], row["n"]) for row in eventually(advanced, "the window of the timer fires")], [(1, 1)])
+
     def test_each_timer_fires_once_across_stops_and_changes_of_parallelism(self):
         append(self.folder, [{"k": f"a long key, number {key}", "in": 1 + key} for key in range(2_000)])
         append(self.folder, [{"k": "last", "in": 3_600_000}])

@@ -176,6 +176,17 @@ class KafkaRecords(topic_streams.WithTopics):
 
         self.assertEqual(self.read("out"), ["1", "3", "5", "9"])
 
+    def test_a_lookup_table_has_all_records_of_a_csv_message(self):
+        self.create(**{"in": 1, "out": 1, "ids": 1})
+        self.produce([(b"a", b"id,name"), (b"a", b"id,name\n1,one\n2,two")])
+        self.send("ids", [{"id": "1"}, {"id": "2"}])
+
+        self.log("""(define names (table (kafka-topic "in" :format (csv :header true)) :key :id))
+          (define-stream-processor name :source (kafka-topic "ids") :sink (kafka-topic "out" :format 'json)
+            (map (lambda (r) (get (lookup names (get r :id)) :name))))""", *ONCE)
+
+        self.assertEqual(self.read("out"), ["one", "two"])
+
     def test_a_csv_message_with_only_a_header_causes_a_warning(self):
         self.create(**{"in": 1, "out": 1})
         self.produce([(b"a", b"x,y"), (b"a", b"x,y\n1,2")])
