@@ -2,6 +2,7 @@
 import gzip
 import json
 import random
+import re
 
 import harness
 import test_s3_input
@@ -40,8 +41,19 @@ class Delimiters(harness.WithDirectory):
     def test_the_line_endings_of_windows_cause_a_warning(self):
         (self.directory / "windows.txt").write_bytes(b"a\r\n\r\nb\r\n")
 
-        self.assertIn(r"write \r\n in it", self.run_program(job("windows.txt", delimiter("\n\n"))).stderr)
+        self.assertIn(r'write :delimiter "\r\n\r\n"', self.run_program(job("windows.txt", delimiter("\n\n"))).stderr)
         self.assertEqual(pairs(self.printed(job("windows.txt", delimiter("\r\n\r\n")))), [(0, "a"), (5, "b\r\n")])
+
+    def test_only_a_delimiter_with_other_line_endings_causes_a_warning(self):
+        for content, separator, found in [
+            (b"a\n\nb\r\n\r\nc", "\n\n", r"\r\n\r\n"), (b"a\r\rb", "\n\n", r"\r\r"), (b"a\n\nb\n\r\nc", "\n\n", r"\n\r\n"),
+            (b"a\r\n\r\nb\n\nc", "\r\n\r\n", r"\n\n"), (b"a\rb", "\n", r"\r"), (b"a;\nb;\rc", ";\n", r";\r"),
+            (b"a\r\nb\n\nc\rd", "\n\n", None), (b"a\nb\r\nc", "\r\n", None), (b"a\r\n\r\nb\r\n", "\r\n\r\n", None),
+        ]:
+            (self.directory / "mixed.txt").write_bytes(content)
+            with self.subTest(content):
+                warnings = self.run_program(job("mixed.txt", delimiter(separator))).stderr
+                self.assertEqual(re.findall(r'has "(.*?)", which does not end', warnings), [found] if found else [])
 
     def test_records_match_those_of_python_across_blocks(self):
         for seed, separator in enumerate(["\n\n", "aba", "é|", "\n"]):

@@ -91,13 +91,13 @@ extension Constant {
 }
 
 extension DataWarnings {
-    /// Warns if a block has no delimiter, but has one with the line endings of Windows.
+    /// Warns if a block has a delimiter with other line endings, which joins the two records around it.
     func checkDelimiter(of block: SourceBlock, in resource: String) {
-        guard let delimiter = block.delimiter, unsafe delimiter.first(in: block.base, from: 0, to: block.count) == nil,
-            unsafe delimiter.forWindows?.first(in: block.base, from: 0, to: block.count) != nil
-        else { return }
-        self.report(.windowsDelimiter) {
-            "the lines of '\(resource)' end with \\r\\n, so :delimiter does not match; write \\r\\n in it for each \\n"
+        guard let text = unsafe block.delimiter?.nearMiss(in: block.base, count: block.count) else { return }
+        self.report(.delimiterLineEndings) {
+            let shown = text.unicodeScalars.map { $0.escaped(asASCII: false) }.joined()
+            return "'\(resource)' has \"\(shown)\", which does not end a record, because :delimiter has other line "
+                + "endings; write :delimiter \"\(shown)\", or convert the line endings if the input mixes them"
         }
     }
 }

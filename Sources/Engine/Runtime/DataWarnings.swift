@@ -27,7 +27,7 @@ package final class DataWarnings: Hashable, Sendable {
         case unhandledTimer = 128
         case lostOrigin = 256
         case untimedTombstone = 512
-        case windowsDelimiter = 1_024
+        case delimiterLineEndings = 1_024
         case collectionAsCSV = 2_048
         case headerOnlyMessage = 4_096
     }
