@@ -145,16 +145,17 @@ class IncrementalCheckpoints(harness.WithDirectory):
         self.change(keys)
         self.trickle.start(program, *options, sink=OUTPUT)
         sizes = []
-        for step in range(14):
+        for step in range(24):
             sizes.append(self.trickle.settle().stored_bytes)
-            if step == 9:
+            if step == 5:
                 self.trickle.kill()
                 self.trickle.start(program, *options, sink=OUTPUT)
             self.change(keys)
         self.trickle.settle()
         self.trickle.kill()
         self.finish(program, "--parallelism", "2", "--drain", sink=OUTPUT)
-        self.assertLess(max(sizes), 7 * sizes[0])
+        # The peaks depend on when checkpoints fall. Without merges, each step after the restart would add a copy.
+        self.assertLess(min(sizes[12:]), 5 * sizes[0], sizes)
         self.assert_rows(self.output(), "n", self.counts.items())
 
     def test_keyed_state(self):
