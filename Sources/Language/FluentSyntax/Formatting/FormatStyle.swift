@@ -3,6 +3,8 @@ struct FormatStyle {
     enum Indentation {
         /// An indent of two columns, for forms with a body or options.
         case body
+        /// Like ``body``, but aligned with a first option that follows the head on its line.
+        case options
         /// Alignment with the first argument.
         case arguments
         /// An indent of one column, for the elements of a data literal.
@@ -36,6 +38,8 @@ struct FormatStyle {
         }
         if head.hasPrefix("define-") {
             self.init(indentation: .body, headerCount: 1, breaksBeforeOptions: true)
+        } else if head == "aggregate" {
+            self.init(indentation: .options, headerCount: 0)
         } else if let count = Self.bodyForms[head] {
             self.init(indentation: .body, headerCount: count)
         } else if head == "join", items.count > 1, items[1].elements?.first?.keywordName != nil {
@@ -67,7 +71,7 @@ struct FormatStyle {
     private static let bodyForms = [
         "define": 1, "lambda": 1, "fn": 1, "let": 1, "letrec": 1, "for": 1, "when": 1, "unless": 1, "match": 1,
         "catch": 1, "window": 1, "process": 1, "deduplicate": 1, "on-event": 0, "on-timer": 0, "cond": 0, "do": 0,
-        "begin": 0, "try": 0, "finally": 0, "receive": 0, "aggregate": 0,
+        "begin": 0, "try": 0, "finally": 0, "receive": 0,
         "on-failure": 1, "distributed-transaction": 0,
     ]
 

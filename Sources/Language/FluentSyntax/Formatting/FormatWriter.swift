@@ -154,7 +154,7 @@ struct FormatLayout {
         switch self.style.indentation {
         case .elements: self.start + 1
         case .body: self.start + 2
-        case .arguments: self.argumentColumn ?? self.start + 2
+        case .arguments, .options: self.argumentColumn ?? self.start + 2
         }
     }
 
@@ -190,7 +190,9 @@ struct FormatLayout {
     }
 
     private func isKey(_ piece: FormatPiece) -> Bool {
-        guard !self.expectsValue, self.style.indentation == .body, self.index >= 1 else { return false }
+        guard !self.expectsValue, [.body, .options].contains(self.style.indentation), self.index >= 1 else {
+            return false
+        }
         return piece.node.keywordName != nil
     }
 
