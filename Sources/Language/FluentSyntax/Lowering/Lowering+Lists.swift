@@ -45,6 +45,7 @@ extension Lowering {
         if let builtin = Builtin(name: word) { return self.lowerBuiltin(builtin, items, range: range) }
         if self.addedConnectors.contains(word) { return self.lowerConnector(items, range: range) }
         if word == StoreConnector.changes.rawValue { return self.lowerChanges(items, range: range) }
+        if word == Self.assertName { return self.lowerAssert(items, range: range) }
         if word == ImportBundler.formName { return self.refuseImport(isTopLevel: false, at: range) }
         return self.lowerUnknownCall(word, items, range: range)
     }

@@ -64,6 +64,7 @@ extension Lowering {
         if self.namesBeingBound.contains(name) {
             return "a let binding is not visible in its own value; use letrec for a recursive function"
         }
+        if name == Self.assertName { return "assert is a form and not a function; write \(Self.assertUsage)" }
         if name == "_" { return "_ is a wildcard in patterns and has no value" }
         if let form = SpecialForm.form(containing: name) {
             return "\(name) is only valid inside \(form): \(self.usage(of: form))"
