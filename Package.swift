@@ -204,7 +204,7 @@ let query: [Target] = [
     target("Query/Columns", ["CKernels", "Calendars"]),
     target(
         "Query/Expressions",
-        ["CColumnKernels", "Calendars", "Columns", "CoreTypes", "Encodings", "RegularExpressions"]
+        ["CColumnKernels", "Calendars", "Columns", "CoreTypes", "Encodings", "RegularExpressions", "SimulationSwitch"]
     ),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"]),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
@@ -474,6 +474,21 @@ let programs: [Target] = [
         ],
         isCold: true
     ),
+    target(
+        "Program/TestFiles",
+        ["Calendars", "FluentSyntax", "RecordCodecs", "Units", "WireFormat"],
+        isCold: true
+    ),
+    target(
+        "Program/JobTesting",
+        [
+            "Columns", "ConnectorCatalog", "ConnectorKit", "CoreTypes", "Environment", "FluentSyntax", "HTTPCalls",
+            "JobExecution", "JobPlan", "JobsCore", "Locks", "Platform", "ProgramRuntime", "QueryExecution",
+            "RecordCodecs", "SimulationSwitch", "SQLBinder", "SQLSyntax", "StreamFormats", "StreamingSQL", "TableKit",
+            "TableFormats", "TestFiles", "WireFormat", "WorkerService",
+        ],
+        isCold: true
+    ),
     target("Program/WeirTool", ["ConnectorKit", "CommandLineTool"]),
     // The example package compiles these sources itself. They are also a target here so that every build checks them.
     .target(
@@ -526,7 +541,7 @@ let programs: [Target] = [
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
             "StreamingSQL", "Columns", "Counters", "SQLProcess", arguments,
-            yaml, "Locks",
+            yaml, "Locks", "SQLSyntax", "JobTesting", "TestFiles",
         ],
         isCold: true
     ),
@@ -902,6 +917,7 @@ let fuzzTargets: [Target] = [
     fuzz("Eventual", ["EventualCore", "EventualService"]),
     fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
     fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
+    fuzz("TestFiles", ["TestFiles"]),
     fuzz("Backups", ["APIClient", "BackupCore"]),
     fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
 ]

@@ -242,6 +242,18 @@ extension StreamStatus {
                 return known
             }
         },
+        Symptom(.slowSubtask(operator: "window", subtask: 0, count: 2, percent: 85)) {
+            var known = OperatorStatus(
+                name: "window",
+                records: 200,
+                bytes: 0,
+                busyPercent: 90,
+                pressurePercent: 0,
+                watermark: nil
+            )
+            known.record([170, 30].enumerated().map { .with($1, number: Int64($0)) })
+            ($0.sourcePressure, $0.operators) = (45, [known, known])
+        },
         Symptom(.driftLimit(held: 3, split: "clicks/3")) { $0.heldCount = 3 },
         Symptom(.splitHoldsTime("clicks/3", milliseconds: 30_000)) { $0.watermarkStill = 30_000 },
         Symptom(.splitHoldsTime("clicks/3", milliseconds: 40_000)) {

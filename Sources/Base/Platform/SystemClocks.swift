@@ -44,6 +44,7 @@ package struct SystemWallClock: WallClock {
     package init() {}
 
     package var millisecondsSince1970: Int64 {
+        if let fixed = FixedEnvironment.milliseconds { return fixed }
         let time = readClock(CLOCK_REALTIME)
         return ClusterClock.corrected(Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000, to: .agreed)
     }

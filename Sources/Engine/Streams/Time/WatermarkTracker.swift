@@ -217,6 +217,11 @@ package struct WatermarkTracker: Sendable {
         self.current = max(self.current, newest + milliseconds - bound - 1)
     }
 
+    /// Advances the watermark regardless of the splits, unless the source has none.
+    package mutating func raiseWatermark(to time: Int64) {
+        if self.order != .unknown { self.current = max(self.current, time) }
+    }
+
     /// Whether every split has been read to its end.
     package var isFinished: Bool { self.finishedCount == self.splits.count }
 

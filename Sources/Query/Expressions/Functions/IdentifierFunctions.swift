@@ -1,5 +1,6 @@
 internal import Columns
 internal import Encodings
+internal import SimulationSwitch
 
 /// The functions that compute digests and unique identifiers.
 enum IdentifierFunctions {
@@ -31,7 +32,7 @@ enum IdentifierFunctions {
     /// Writes a random UUID, which is version 4 in RFC 9562.
     private static func uuid(_ row: Row, _ output: inout TextWriter) -> Bool? {
         let (pattern, digits) = (Bytes("xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx"), Bytes("0123456789abcdef"))
-        var bits = UInt128.random(in: .min ... .max)  // tidy:allow SQL asks for a new value
+        var bits = UInt128(FixedEnvironment.nextSeed()) << 64 | UInt128(FixedEnvironment.nextSeed())
         for index in 0..<pattern.count {
             switch Unicode.Scalar(pattern[index]) {
             case "x": output.append(byte: digits[Int(bits & 15)])

@@ -1,6 +1,7 @@
 internal import CColumnKernels
 internal import Columns
 internal import CoreTypes
+internal import SimulationSwitch
 
 /// The functions and operators for numbers.
 enum NumberFunctions {
@@ -216,7 +217,7 @@ enum NumberFunctions {
 
     private static func random(_ call: FunctionCall) -> Column {
         let result = Column(.double, count: call.count)
-        var generator = SplitMix64(seed: .random(in: .min ... .max))  // tidy:allow SQL asks for a new value
+        var generator = SplitMix64(seed: FixedEnvironment.nextSeed())
         for row in 0..<call.count { result.doubles[row] = Double(generator.next() >> 11) * 0x1p-53 }
         return result
     }

@@ -48,7 +48,7 @@ package final class OutboundClient: Sendable {
         streamingTo receiver: (any BodyReceiver)? = nil,
         completion: @escaping Completion
     ) -> OutboundCall {
-        if request.method != "GET", request.method != "HEAD", let refusal = TrialRun.writeRefusal {
+        if let refusal = TrialRun.writeRefusal, TrialRun.isIsolated || !["GET", "HEAD"].contains(request.method) {
             self.execute { completion(.failure(OutboundError(.invalidRequest(refusal), origin: request.url.origin))) }
             return OutboundCall {}
         }

@@ -46,7 +46,8 @@ extension StreamJob {
                 endpoints: endpoints,
                 begin: begin,
                 counters: self.counters,
-                report: self
+                report: self,
+                script: self.options.script
             )
         }
         var settings = distribution.settings

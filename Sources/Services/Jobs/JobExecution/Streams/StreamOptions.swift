@@ -14,6 +14,8 @@ package struct StreamOptions: Sendable {
     var locator: ShareLocator?
     package var checkpoints = CheckpointCoordinator.Configuration()
 
+    var script: (any StreamScript)?
+
     /// The checkpoint interval that the user has set, in milliseconds.
     var requestedInterval: Int64?
 

@@ -12,6 +12,9 @@ package struct StreamingOptions: Sendable {
     /// The directory for checkpoints, with a subdirectory for each stream, or nil to take no checkpoints.
     package var stateDirectory: String?
 
+    /// The steps of the test that runs the stream, if any.
+    package var script: (any StreamScript)?
+
     /// The checkpoint timeout in milliseconds.
     ///
     /// `minimumPause` is the minimum pause between checkpoints.
@@ -119,7 +122,7 @@ extension StreamingOptions {
             return hasOwn && (try? ownJob.read())?.handover == nil
         }
         options.leastInterval = self.leastInterval
-        options.drains = self.drains
+        (options.drains, options.script) = (self.drains, self.script)
         options.batches = self.batches
         options.allowsDrop = self.allowsDrop
         options.allowsDuplicates = self.allowsDuplicates

@@ -41,9 +41,10 @@ extension OperatorStatus {
 
     /// The skew threshold: the largest subtask's input as a percentage of the average.
     ///
-    /// It applies only once there are `unevenRecords` records in total.
+    /// It applies only once there are `unevenRecords` records in total, or `slowUnevenRecords` for a slow operator.
     private static let unevenPercent: Int64 = 150
     private static let unevenRecords: Int64 = 10_000
+    private static let slowUnevenRecords: Int64 = 100
 
     /// Records the number of subtasks and the metrics of those with the most input.
     package mutating func record(_ subtasks: [SubtaskStatus]) {
@@ -66,8 +67,15 @@ extension OperatorStatus {
     var busiestPercent: Int64 { max(self.subtasks?.map(\.busyPercent).max() ?? 0, self.busyPercent) }
 
     /// The subtask with the most input if its share is far above average, or nil if there is no skew.
-    package var uneven: (subtask: Int64, percent: Int64)? {
-        guard let count = self.subtaskCount, count > 1, self.records >= Self.unevenRecords, let largest = self.largest,
+    package var uneven: (subtask: Int64, percent: Int64)? { self.uneven(after: Self.unevenRecords) }
+
+    /// Like ``uneven``, but a few records suffice for an operator that they keep busy.
+    var unevenLoad: (subtask: Int64, percent: Int64)? {
+        self.uneven(after: self.busiestPercent >= Self.saturatedPercent ? Self.slowUnevenRecords : Self.unevenRecords)
+    }
+
+    private func uneven(after least: Int64) -> (subtask: Int64, percent: Int64)? {
+        guard let count = self.subtaskCount, count > 1, self.records >= least, let largest = self.largest,
             largest.percent * count >= Self.unevenPercent
         else { return nil }
         return largest

@@ -2,7 +2,7 @@
 ///
 /// All times are in milliseconds.
 ///
-/// Source: docs/decisions/0192-checkpoints-follow-the-output.md
+/// Source: docs/decisions/0178-workers-write-their-own-state-and-output.md
 package struct CheckpointPace: Sendable {
     private static let shortestInterval: Int64 = 100
 

@@ -58,8 +58,8 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
             "delivering the output of a checkpoint to its sink has taken \(Self.span(milliseconds)) so far; no new "
                 + "checkpoint starts until it finishes"
         case .slowWindows(let percent):
-            "the operators are slow: the source waited for them \(percent) % of the time; their load is even, so more "
-                + "workers or a higher --parallelism should help"
+            "the operators are slow: the source waited for them \(percent) % of the time; no subtask is known to receive "
+                + "more than its share of the records, so more workers or a higher --parallelism may help"
         case .slowSubtask(let name, let subtask, let count, let percent):
             "a few keys account for most of the records: subtask \(subtask) of \(name) receives \(percent) % of the "
                 + "records of all \(count) subtasks, and the source waits for it; more workers or a higher "

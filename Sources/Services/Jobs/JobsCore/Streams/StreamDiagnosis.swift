@@ -210,7 +210,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     /// The first operator is skipped because splits are not assigned by key.
     private static func slowSubtask(_ status: StreamStatus, busyPercent: Int64 = 0) -> Verdict? {
         for known in status.operators.dropFirst() where known.busiestPercent >= busyPercent {
-            guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
+            guard let uneven = known.unevenLoad, let count = known.subtaskCount else { continue }
             return .slowSubtask(operator: known.name, subtask: uneven.subtask, count: count, percent: uneven.percent)
         }
         return nil
@@ -232,7 +232,13 @@ package struct StreamDiagnosis: Hashable, Sendable {
     private static func input(_ status: StreamStatus) -> [Verdict] {
         let lag = status.lagRecords ?? 0
         if let silence = status.silence, silence > self.silenceMilliseconds {
-            return lag > 0 ? [.readingStalled(milliseconds: silence, lag: lag)] : [.noData(milliseconds: silence)]
+            let busy = status.operators.filter { $0.busiestPercent >= OperatorStatus.saturatedPercent }.map { known in
+                let text =
+                    "\(known.name) is still working on earlier records: a subtask is busy \(known.busiestPercent) % of the time"
+                return Verdict.finding(HealthWarning(.slow, .note, text))
+            }
+            guard lag == 0 else { return [.readingStalled(milliseconds: silence, lag: lag)] + busy }
+            return busy.isEmpty ? [.noData(milliseconds: silence)] : busy
         }
         let rate = status.inputPerSecond ?? 0
         guard lag > self.lagSeconds * max(rate, 1) else { return [] }

@@ -75,12 +75,14 @@ final class SubtaskThreads: Sendable {
 
     /// Steps the subtasks of a thread until all have ended.
     ///
-    /// On cancellation, calls `cancel` with each remaining subtask.
+    /// On cancellation, calls `cancel` with each remaining subtask. `continues` is called after each round, with whether
+    /// a subtask has progressed, and returns false if the thread may wait.
     func run<Member>(
         _ members: [Member],
         thread: Int,
         step: (Member) -> SubtaskStep,
-        cancel: (Member) -> Void
+        cancel: (Member) -> Void,
+        continues: (Bool) -> Bool = { $0 }
     ) {
         var members = members
         while !members.isEmpty {
@@ -101,7 +103,7 @@ final class SubtaskThreads: Sendable {
                     return true
                 }
             }
-            if !hasProgressed { self.wakeups[thread].wait() }
+            if !continues(hasProgressed) { self.wakeups[thread].wait() }
         }
     }
 }

@@ -10,6 +10,9 @@ struct IdleDetector {
     /// A longer one means that the machine was suspended, possibly together with the producers.
     static let suspensionLimit: Int64 = 5_000
 
+    /// Whether ticks follow real time, and not the clock of a test, which may leap.
+    var detectsSuspension = true
+
     /// The start of each split's silence, or nil if the split has had records since it was last examined.
     private var silentSince: [Int64?] = []
     private var recordAt: Int64?
@@ -31,7 +34,7 @@ struct IdleDetector {
     mutating func noteRecord(in split: Int) { (self.silentSince[split], self.recordAt) = (nil, nil) }
 
     mutating func tick(_ now: Int64) {
-        if now - self.now > Self.suspensionLimit { self.outageAt = now }
+        if self.detectsSuspension, now - self.now > Self.suspensionLimit { self.outageAt = now }
         (self.now, self.recordAt) = (now, self.recordAt ?? now)
     }
 

@@ -3,6 +3,7 @@ internal import CoreTypes
 internal import Engine
 internal import JobsCore
 internal import Platform
+internal import SimulationSwitch
 
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
@@ -80,6 +81,7 @@ final class MessageStreamInput: StreamInput {
         (self.fileReader, self.remoteReader) = (capabilities.files, capabilities.remote)
         (self.transactionalReader, self.coverage) = (capabilities.transactions, capabilities.coverage)
         self.title = title
+        self.idleness.detectsSuspension = !FixedEnvironment.isOn
         if let mergeBytes { self.remoteReader?.mergeByTime(memoryBytes: mergeBytes) }
     }
 

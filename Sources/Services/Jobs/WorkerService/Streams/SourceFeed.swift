@@ -3,6 +3,7 @@ internal import Engine
 internal import JobPlan
 internal import JobsCore
 internal import Platform
+internal import SimulationSwitch
 
 /// The part of a source subtask that reads one source of the graph, with its own format, event time and watermark.
 ///
@@ -86,6 +87,8 @@ final class SourceFeed {
     ///
     /// Records with later timestamps do not advance event time.
     private func setHorizon() {
+        // The records of a test need not agree with its clock.
+        guard self.futureLimit != nil || !FixedEnvironment.isOn else { return }
         let now = ClusterClock.latestMilliseconds
         self.stage.clock.horizon = now + (self.futureLimit ?? Self.replayLeadMilliseconds)
         guard self.futureLimit == nil, !self.isBounded else { return }

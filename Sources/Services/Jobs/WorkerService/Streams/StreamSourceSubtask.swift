@@ -66,7 +66,7 @@ final class StreamSourceSubtask: StreamSubtask {
     /// Whether the subtask has been assigned its splits.
     ///
     /// Until then, it must not report that it has no input.
-    private var isAssigned = false
+    private(set) var isAssigned = false
 
     /// Whether a final checkpoint was requested.
     ///
@@ -173,6 +173,19 @@ final class StreamSourceSubtask: StreamSubtask {
             }
         }
         if let tick { try self.scanSplits(tick) }
+    }
+
+    /// Starts a step of a test, which the following calls of ``step()`` complete.
+    func perform(_ step: ScriptStep, flushes: Bool) {
+        switch step {
+        case .read: break
+        case .tick(let now):
+            self.scans = ScanBudget()
+            if flushes { self.clockTime = now }
+            self.mailbox.post(.tick(now))
+        case .watermark(let time): for feed in self.feeds { feed.stage.clock.raiseWatermark(to: time) }
+        case .stop(let fires): self.mailbox.post(.stop(fires: fires))
+        }
     }
 
     /// Updates the idleness and the metrics of all splits, unless the scans have used their share of the time.

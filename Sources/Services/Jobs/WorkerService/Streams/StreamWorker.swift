@@ -126,18 +126,22 @@ package final class StreamWorker: StreamExecution {
     let board: SourceBoard
     private let unaligned = UnalignedBarrier()
     private let nonFinal = NonFinalCheckpoint()
+    private let script: (any StreamScript)?
 
     /// Creates a worker.
     ///
-    /// `share` selects the subtasks that this process runs; nil selects all of them.
+    /// `share` selects the subtasks that this process runs; nil selects all of them. `script` has no effect on a
+    /// stream whose sources are all bounded.
     package init(
         stream: CompiledStream,
         endpoints: StreamEndpoints,
         begin: StreamStart,
         counters: StreamCounters,
         report: any StreamReport,
-        share: StreamShare? = nil
+        share: StreamShare? = nil,
+        script: (any StreamScript)? = nil
     ) {
+        self.script = endpoints.sources.areBounded ? nil : script
         let isShared = share != nil
         let share = share ?? StreamShare(parallelism: stream.parallelism, processCount: 1, place: 0)
         let threads = SubtaskThreads(count: share.subtasks.count, name: "weir-stream", isPinned: !isShared)
@@ -168,6 +172,7 @@ package final class StreamWorker: StreamExecution {
     }
 
     package func post(_ message: StreamMessageToSource, to source: Int) {
+        if self.script != nil, case .tick = message { return }
         if case .checkpoint(let number, isLast: false) = message { self.nonFinal.set(number) }
         self.mailboxes[source - self.subtasks.lowerBound].post(message)
     }
@@ -196,8 +201,11 @@ package final class StreamWorker: StreamExecution {
     private func runThread(_ thread: Int, _ tables: [LookupTable]) {
         let number = self.subtasks.lowerBound + thread
         let subtasks: [any StreamSubtask]
+        var player: ScriptPlayer?
         do {
-            subtasks = try self.makeSubtasks(number, tables)
+            let (stages, source) = (try self.makeStages(number, tables), try self.makeSource(number, tables))
+            subtasks = stages + [source]
+            player = self.script.map { ScriptPlayer($0, self.stream, self.endpoints.sources, source) }
         } catch {
             self.report.failed(StreamSubtaskID(.source, number), error)
             for stage in 0..<self.stream.stageCount { self.report.cancelled(self.id(stage, number)) }
@@ -208,29 +216,26 @@ package final class StreamWorker: StreamExecution {
             let position = subtask.id.position(in: self.stream)
             return (subtask: subtask, meter: self.counters.meters[position * parallelism + subtask.id.index])
         }
-        let clock = SystemMonotonicClock()
         var delays = SeededDelays(thread: number)
         self.threads.run(
             metered,
             thread: thread,
             step: { member in
                 delays?.pause()
-                let began = clock.nanoseconds
-                let step = member.subtask.step()
-                if step != .waiting { member.meter.addBusy(nanoseconds: clock.nanoseconds - began) }
-                return step
+                return member.meter.measure { member.subtask.step() }
             },
             cancel: { member in
                 member.subtask.cancel()
                 self.report.cancelled(member.subtask.id)
-            }
+            },
+            continues: { player?.endRound(hasProgressed: $0) ?? $0 }
         )
     }
 
-    /// Creates the subtasks of one thread.
+    /// Creates the subtasks of one thread that follow its source subtask.
     ///
     /// Downstream stages are listed first, because upstream stages wait for them to consume their output.
-    private func makeSubtasks(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> [any StreamSubtask] {
+    private func makeStages(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> [any StreamSubtask] {
         var subtasks: [any StreamSubtask] = []
         for stage in (0..<self.stream.stageCount).reversed() {
             try self.restoreChannels(stage, index)
@@ -240,7 +245,7 @@ package final class StreamWorker: StreamExecution {
             case .external: subtasks.append(try self.makeExternal(stage, index, tables))
             }
         }
-        return subtasks + [try self.makeSource(index, tables)]
+        return subtasks
     }
 
     private func id(_ stage: Int, _ index: Int) -> StreamSubtaskID {
@@ -261,7 +266,7 @@ package final class StreamWorker: StreamExecution {
         )
     }
 
-    private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
+    private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> StreamSourceSubtask {
         var outlets = SinkWriters(self.wakeup(index))
         var feeds: [SourceFeed] = []
         let readers = self.makeTransactionalReaders(index)

@@ -48,6 +48,9 @@ package struct QueryOptions: Sendable {
     /// The files that replace the sources of the tables with these lower-case names.
     package var fixtures: [String: String] = [:]
 
+    /// The function with which `weir test` replaces tables; it returns nil to keep one unchanged.
+    package var substitute: (@Sendable (DeclaredTable) throws(QueryError) -> TableSubstitute?)?
+
     /// The declarations that stand in for other systems, if definitions are checked without contacting them.
     var offline: OfflineTables?
 

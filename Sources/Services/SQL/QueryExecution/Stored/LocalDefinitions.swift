@@ -22,8 +22,8 @@ struct LocalDefinitions: StatementComponent {
             return nil
         }
         let hasFixtures = !self.options.fixtures.isEmpty
-        guard self.session.server == nil, self.session.settings.mode == .batch || hasFixtures, self.text.view == nil
-        else {
+        let isTest = hasFixtures || self.options.substitute != nil
+        guard self.session.server == nil, self.session.settings.mode == .batch || isTest, self.text.view == nil else {
             return statement
         }
         if hasFixtures {
@@ -42,16 +42,12 @@ struct LocalDefinitions: StatementComponent {
             return nil
         case .createTable(let creation, let table):
             let name = (creation.name.schema.map { $0 + "." } ?? "") + creation.name.key
-            guard let path = self.options.fixtures[table: name] else { return statement }
-            let original = try self.resolver.makeContext(for: JobDraft()).reference(withKnown: table.options ?? [])
-            let columns = table.columns.filter { $0.metadata == nil }.map(\.name.text)
-            var fixture = Fixture(path, for: original, columns: columns, self.streamFormats)
-            if table.watermark != nil { fixture.requireTimes(of: original, self.streamFormats) }
+            guard let substitute = try self.substitute(for: table, named: name) else { return statement }
             // The padding keeps the positions of errors.
             let padded =
                 Array(repeating: UInt8(ascii: " "), count: statement.range.lowerBound)
                 + statement.source[statement.range]
-            let text = DefinitionText(padded).withOptions(fixture.added, keeping: fixture.keeps)
+            let text = DefinitionText(padded).withOptions(substitute.added, keeping: substitute.keeps)
             return try statement.relocating { () throws(QueryError) in try SQLParser.statements(Array(text.utf8)).first
             }
         case .insert(let name, _, _) where hasFixtures:
@@ -71,6 +67,21 @@ struct LocalDefinitions: StatementComponent {
             return statement
         default: return statement
         }
+    }
+
+    private func substitute(for table: TableSyntax, named name: String) throws(QueryError) -> TableSubstitute? {
+        let path = self.options.fixtures[table: name]
+        guard path != nil || self.options.substitute != nil && table.options != nil else { return nil }
+        let declared = DeclaredTable(
+            name: name.lowercased(),
+            reference: try self.resolver.makeContext(for: JobDraft()).reference(withKnown: table.options ?? []),
+            columns: table.columns.filter { $0.metadata == nil }.map(\.name.text),
+            hasPrimaryKey: !table.primaryKey.isEmpty,
+            hasWatermark: table.watermark != nil,
+            formats: self.streamFormats
+        )
+        if let path { return declared.reading(path) }
+        return try self.options.substitute?(declared)
     }
 }
 

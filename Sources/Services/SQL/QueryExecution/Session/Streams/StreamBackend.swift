@@ -80,6 +80,11 @@ package struct ExplainedStream: Sendable {
         self.shapes = shapes
     }
 
+    /// What each source reads, by its name.
+    package var sources: [String: String] {
+        Dictionary(self.operators.filter(\.inputs.isEmpty).map { ($0.name, $0.label) }) { $1 }
+    }
+
     package var text: String { "stream \(self.name)\n" + self.plan }
 
     /// A compatibility signature.
