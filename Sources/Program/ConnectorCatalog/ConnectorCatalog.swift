@@ -135,9 +135,9 @@ package struct ConnectorCatalog: ListingResolver {
     /// Buckets and typed tables are refused where they connect, because some of them are local files.
     private func sinkFactories(of call: ConnectorSettings) throws(ConnectorError) -> [any ConnectorFactory] {
         let factories = try self.factories(of: call, as: "sink")
-        guard let refusal = self.writeRefusal,
-            let traits = factories.flatMap(\.declarations).first(where: { $0.name == call.name })?.traits
-        else { return factories }
+        let traits = factories.flatMap(\.declarations).first { $0.name == call.name }?.traits
+        if self.hasDevelopmentBroker, traits?.resource == .messages { DevelopmentRun.noteWritten(call.texts) }
+        guard let refusal = self.writeRefusal, let traits else { return factories }
         switch traits.resource {
         case .files, .console, .nothing: return factories
         case .messages where self.hasDevelopmentBroker, .other where traits.hasTypedRows: return factories

@@ -1,5 +1,6 @@
 package import ConnectorKit
 internal import KafkaConnector
+internal import Locks
 internal import Platform
 
 /// An embedded Kafka broker that exists for the duration of one run, and whose topics can be filled in advance.
@@ -9,6 +10,7 @@ package final class DevelopmentRun {
     private let broker: DevelopmentBroker
     private var contents: [String: TopicContents] = [:]
     private static let timeoutMilliseconds: Int64 = 60_000
+    private static let samplingTimeout = Duration.seconds(5)
 
     /// The default connector settings, which direct programs to this broker even if they specify another.
     package let defaults: [String: String]
@@ -46,6 +48,40 @@ package final class DevelopmentRun {
                 "cannot fill topic \(topic): the broker did not accept the records"
             )
         }
+    }
+
+    /// The topics to which the jobs of this process write.
+    private static let written = Mutex<Set<String>>([])
+
+    static func noteWritten(_ topics: [String]) { Self.written.withLock { $0.formUnion(topics) } }
+
+    package var writtenTopics: [String] { Self.written.withLock { $0.sorted() } }
+
+    /// Returns the number of messages that a topic holds, and at most `limit` of them.
+    package func sample(of topic: String, limit: Int) throws(ConnectorError) -> (count: Int, messages: [[UInt8]]) {
+        let call = ConnectorSettings(name: "kafka-topic", arguments: [.string(topic)], options: [:])
+        guard let log = try KafkaConnector(defaults: self.defaults).makeSource(call)?.capabilities.log else {
+            return (0, [])
+        }
+        let ranges = try log.ranges(isWhole: true) { _ in }
+        let (count, wakeup) = (ranges.reduce(0) { $0 + $1.offsets.count }, Wakeup())
+        guard count > 0 else { return (0, []) }
+        let reader = try log.makeLogReader { wakeup.signal() }
+        defer { reader.close() }
+        try reader.add(ranges.map { StreamSplit(name: $0.name, position: $0.offsets.lowerBound) })
+        let (block, deadline) = (MessageBlock(capacity: limit), ContinuousClock.Instant.current + Self.samplingTimeout)
+        var messages: [[UInt8]] = []
+        while messages.count < min(count, limit), .current < deadline {
+            try reader.poll(into: block)
+            if block.count == 0 { wakeup.wait(milliseconds: 20) }
+            for index in 0..<block.count {
+                var line: [UInt8] = []
+                if let key = unsafe block[index].key { line = unsafe Array(key) + [UInt8(ascii: "\t")] }
+                if let value = unsafe block[index].value { line += unsafe Array(value) } else { line += "null".utf8 }
+                messages.append(line)
+            }
+        }
+        return (count, Array(messages.prefix(limit)))
     }
 
     private func send(_ contents: TopicContents, to topic: String) -> Bool {

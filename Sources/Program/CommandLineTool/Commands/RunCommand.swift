@@ -105,10 +105,12 @@ struct RunCommand: ToolCommand {
         let streamOptions =
             self.streaming.givenNames + (self.watch ? ["--watch"] : []) + self.development.givenNames
         let path = self.program.job
+        var broker: DevelopmentRun?
+        defer { if self.style.showsProgress { broker?.showOutput(console) } }
         let start = { (options: inout RunOptions) throws(ConnectorError) -> [AnyObject] in
             let tracing = RunTracing(path, console, isQuiet: self.quiet)
             options.trace = tracing?.parent
-            let broker = try self.development.start(&options, console)
+            broker = try self.development.start(&options, console)
             let started: [AnyObject?] = [tracing, broker]
             return started.compactMap(\.self)
         }

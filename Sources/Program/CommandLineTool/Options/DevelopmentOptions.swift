@@ -70,3 +70,24 @@ struct DevelopmentOptions: ParsableArguments {
         return run
     }
 }
+
+extension DevelopmentRun {
+    private static let shownMessageLimit = 20
+    private static let shownBytesLimit = 1_000
+
+    /// Prints some of the messages that the run has written, which are lost with the broker.
+    func showOutput(_ console: Console) {
+        for topic in self.writtenTopics {
+            guard let (count, messages) = try? self.sample(of: topic, limit: Self.shownMessageLimit) else { continue }
+            let part = messages.count < count ? ", of which \(messages.count) follow" : ""
+            console.note("topic \(topic) has \(Quantity.exact(Int64(count))) message\(count == 1 ? "" : "s")\(part)")
+            for message in messages {
+                let text = String(decoding: message.prefix(Self.shownBytesLimit), as: UTF8.self).replacing(
+                    "\n",
+                    with: "\\n"
+                )
+                console.note("  \(text)\(message.count > Self.shownBytesLimit ? "…" : "")")
+            }
+        }
+    }
+}
