@@ -24,8 +24,8 @@ package enum ReplacementObjection: Sendable, CustomStringConvertible {
 }
 
 extension RuntimeConfiguration {
-    /// A description of each operator's state layout, keyed by stream name and then by operator ID.
-    private typealias StateShapes = [String: [String: String]]
+    /// The streams of a program, by their names.
+    private typealias Outlines = [String: StreamOutline]
 
     private struct UnsetParameter: Error { let message: String }
 
@@ -48,10 +48,28 @@ extension RuntimeConfiguration {
         if let lost = streams.first(where: { !new.streamNames.contains($0) }) {
             return .missingStream(lost, isSQL: false)
         }
-        let after: StateShapes
-        do { after = try self.shapes(of: new, submission, isWanted) } catch { return .incompatible(error.message) }
-        let before = (try? self.shapes(of: old, job.program, isWanted)) ?? [:]
+        let after: Outlines
+        do { after = try self.outlines(of: new, submission, isWanted) } catch { return .incompatible(error.message) }
+        let before = (try? self.outlines(of: old, job.program, isWanted)) ?? [:]
         return Self.incompatibility(of: streams, before, after)
+    }
+
+    /// Lists what a program would keep of a job's state and positions, or what it would start if `job` is nil.
+    package func changes(
+        replacing job: JobCatalog.Job?,
+        with submission: JobSubmission,
+        isWanted: @escaping @Sendable () -> Bool
+    ) -> [PlannedChange] {
+        let before = job.map { self.outlines(of: $0.program, isWanted) } ?? [:]
+        return PlannedChange.changes(from: before, to: self.outlines(of: submission, isWanted))
+    }
+
+    private func outlines(of program: JobSubmission, _ isWanted: @escaping @Sendable () -> Bool) -> Outlines {
+        guard program.isSQL else {
+            return self.checked(program).flatMap { try? self.outlines(of: $0, program, isWanted) } ?? [:]
+        }
+        let streams = self.findings(of: program, isWanted: isWanted).streams
+        return Dictionary(streams.map { ($0.name, StreamOutline(shapes: $0.shapes, sources: $0.sources)) }) { $1 }
     }
 
     /// Compares the stored state of two jobs, at least one of which is a SQL job.
@@ -60,15 +78,7 @@ extension RuntimeConfiguration {
         with submission: JobSubmission,
         _ isWanted: @escaping @Sendable () -> Bool
     ) -> ReplacementObjection? {
-        let shapes = { (program: JobSubmission) -> StateShapes in
-            guard program.isSQL else {
-                return self.checked(program).flatMap { try? self.shapes(of: $0, program, isWanted) } ?? [:]
-            }
-            return Dictionary(self.findings(of: program, isWanted: isWanted).streams.map { ($0.name, $0.shapes) }) {
-                $1
-            }
-        }
-        let (before, after) = (shapes(job.program), shapes(submission))
+        let (before, after) = (self.outlines(of: job.program, isWanted), self.outlines(of: submission, isWanted))
         if let lost = before.keys.sorted().first(where: { after[$0] == nil }),
             !submission.isSQL || submission.programName != job.program.programName
                 || !self.findings(of: submission, isWanted: isWanted).mayHaveUncheckedStream
@@ -80,12 +90,12 @@ extension RuntimeConfiguration {
 
     private static func incompatibility(
         of streams: [String],
-        _ before: StateShapes,
-        _ after: StateShapes
+        _ before: Outlines,
+        _ after: Outlines
     ) -> ReplacementObjection? {
         for name in streams {
             guard let was = before[name], let now = after[name] else { continue }
-            if let changes = StateChanges.text(from: was, to: now) {
+            if let changes = StateChanges.text(from: was.shapes, to: now.shapes) {
                 return .incompatible("the state of \(name) is incompatible with the new program: \(changes)")
             }
         }
@@ -96,13 +106,13 @@ extension RuntimeConfiguration {
         Frontend.check(SourceFile(name: submission.name, bytes: submission.source), connectors: self.checking).program
     }
 
-    /// Returns the state layouts of a program's streams, omitting streams whose definitions depend on run-time
+    /// Returns the outlines of a program's streams, omitting streams whose definitions depend on run-time
     /// behaviour.
-    private func shapes(
+    private func outlines(
         of program: Program,
         _ submission: JobSubmission,
         _ isWanted: @escaping @Sendable () -> Bool
-    ) throws(UnsetParameter) -> StateShapes {
+    ) throws(UnsetParameter) -> Outlines {
         var options = RunOptions()
         options.parameters = submission.runParameters
         options.isWanted = isWanted
@@ -115,7 +125,7 @@ extension RuntimeConfiguration {
         }
         var limits = MachineLimits()
         limits.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
-        var shapes: StateShapes = [:]
+        var outlines: Outlines = [:]
         for case .stream(let plan, _) in (try? plans.get()) ?? [] {
             // State layouts depend on neither parallelism nor memory.
             let stream = try? CompiledStream(
@@ -125,8 +135,18 @@ extension RuntimeConfiguration {
                 outOfOrdernessBound: 0,
                 limits: limits
             )
-            shapes[plan.definition.name] = stream?.operatorShapes
+            let sources = plan.definition.sources.map { source in
+                let texts = source.call.settings(overwriting: false).texts
+                return (source.name.isEmpty ? source.call.name : source.name, texts.joined(separator: ", "))
+            }
+            outlines[plan.definition.name] = stream.map {
+                StreamOutline(
+                    shapes: $0.operatorShapes,
+                    sources: Dictionary(sources) { $0 + $1 },
+                    fingerprints: plan.fingerprints
+                )
+            }
         }
-        return shapes
+        return outlines
     }
 }

@@ -20,7 +20,8 @@ struct CheckCommand: ToolCommand {
             errors are ignored.
 
             With --server, it prints whether each object in a file of SQL definitions would be created, \
-            unchanged, altered in place, rebuilt or refused, and changes nothing.
+            unchanged, altered in place, rebuilt or refused, and changes nothing. For a job, it prints which \
+            state and positions 'weir submit --replace' would keep, what would start empty, and what is refused.
 
               weir check jobs/word-count/job.fl
               weir check jobs/*/job.fl --json
@@ -71,8 +72,8 @@ struct CheckCommand: ToolCommand {
         guard self.seed == nil || self.combiner else {
             throw ValidationError("--seed has no effect without --combiner; add --combiner")
         }
-        guard self.address.server == nil || self.jobs.allSatisfy(QueryFile.isSQL) else {
-            throw ValidationError("--server checks only files of SQL definitions")
+        guard self.address.server == nil || self.jobs.count == 1 || self.jobs.allSatisfy(QueryFile.isSQL) else {
+            throw ValidationError("--server checks either one job or files of SQL definitions")
         }
         try ParameterDefinition.checkUnique(self.parameters)
     }

@@ -19,6 +19,14 @@ struct JobDeployment {
     var remarks: [String] = []
 }
 
+/// The error for a program that cannot take over from a certain job.
+struct ReplacementRefusal: Error {
+    let job: UInt64
+    let problem: Problem
+
+    init(_ job: UInt64, _ message: String) { (self.job, self.problem) = (job, Problem(.conflict, message)) }
+}
+
 extension JobRoutes {
     /// The maximum number of active jobs with the same name that are compiled to look for conflicting definitions.
     ///
@@ -68,7 +76,7 @@ extension JobRoutes {
             let advice = "submit it without --replace to start from the beginning"
             if let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
             {
-                throw Problem(.conflict, "cannot resume from \(name): \(objection); \(advice)")
+                throw ReplacementRefusal(old.id, "cannot resume from \(name): \(objection); \(advice)")
             }
             replacement.predecessor = try await self.predecessor(name, of: program.key)
             replacement.remarks = ["\(name) has ended, and the program resumes from its checkpoints; \(advice)"]
@@ -192,8 +200,8 @@ extension JobRoutes {
             objection = try await self.reviews.objection(toReplacing: old, with: program)?.description
         }
         guard let objection else { return }
-        throw Problem(
-            .conflict,
+        throw ReplacementRefusal(
+            old.id,
             "cannot replace \(name): \(objection); \(name) keeps running; fix the problem, or cancel the job and "
                 + "submit the program without --replace"
         )

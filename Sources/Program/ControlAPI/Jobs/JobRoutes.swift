@@ -58,7 +58,7 @@ struct JobRoutes {
     }
 
     /// A submitted program that has passed the checks, together with the check results.
-    private struct Candidate {
+    struct Candidate {
         var program: JobSubmission
         let review: ProgramReview
         var deployment = JobDeployment()
@@ -75,6 +75,7 @@ struct JobRoutes {
         router.post("/v1/eval") { request, context in
             try await self.recorder.traced(request, "POST /v1/eval") { try await self.evaluate(request, context, $0) }
         }
+        router.post("/v1/plans") { try await self.plan($0, $1) }
         router.get("/v1/jobs") { _, context in try await self.list(context) }
         router.get("/v1/jobs/:id") { request, context in
             try await self.show(try Self.id(context), waiting: Self.wait(request))
@@ -153,7 +154,9 @@ struct JobRoutes {
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FilesClient(self.node).locality(of: candidate.review, among: nodes)
         let paths = await FilesClient(self.node).explainRelativePaths(of: candidate.review, among: nodes)
-        candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
+        do { candidate.deployment = try await self.deployment(of: candidate.program, candidate.review) } catch {
+            throw (error as? ReplacementRefusal)?.problem ?? error
+        }
         candidate.program.predecessor = candidate.deployment.predecessor
         candidate.program.savepoint = candidate.deployment.savepoint ?? candidate.program.savepoint
         let job = try await self.submit(candidate, span, on: locality.seeingAny)
@@ -176,7 +179,7 @@ struct JobRoutes {
     }
 
     /// Parses and checks the program in a request.
-    private func candidate(
+    func candidate(
         in request: Request,
         _ context: ControlContext,
         _ review: (JobSubmission) async throws -> ProgramReview

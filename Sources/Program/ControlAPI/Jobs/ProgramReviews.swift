@@ -70,6 +70,17 @@ final class ProgramReviews: Sendable {
         }
     }
 
+    func changes(replacing job: JobCatalog.Job?, with program: JobSubmission) async throws -> [PlannedChange] {
+        let runtime = self.runtime
+        return try await self.onThread {
+            let clock = SystemMonotonicClock()
+            let end = clock.now + Self.evaluationLimit
+            var job = job
+            if let old = job?.program { job?.program = self.data.addingSecrets(to: old) }
+            return runtime.changes(replacing: job, with: self.data.addingSecrets(to: program)) { clock.now < end }
+        }
+    }
+
     /// Runs potentially slow work on the thread pool.
     func onThread<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
         let hasCapacity = self.openCount.withLock { count in

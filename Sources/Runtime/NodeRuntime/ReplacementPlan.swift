@@ -1,0 +1,79 @@
+internal import JobPlan
+internal import JobsCore
+
+/// What a stream stores in its checkpoints, as far as its program shows.
+struct StreamOutline {
+    /// The layout of each operator's state, by the operator's ID.
+    let shapes: [String: String]
+
+    /// What each source reads, by its name.
+    let sources: [String: String]
+    var fingerprints: [String: [String: UInt64]] = [:]
+}
+
+/// The effect of a new version of a program on one source, operator or stream.
+package struct PlannedChange: Sendable {
+    package let name: String
+    package let kind: String
+    package let outcome: String
+    package let reason: String
+
+    init(_ kind: String, _ name: String, _ outcome: String, _ reason: String = "") {
+        (self.kind, self.name, self.outcome, self.reason) = (kind, name, outcome, reason)
+    }
+
+    /// Compares the streams of two programs, by their names.
+    static func changes(from before: [String: StreamOutline], to after: [String: StreamOutline]) -> [PlannedChange] {
+        Set(before.keys).union(after.keys).sorted().flatMap { stream -> [PlannedChange] in
+            guard let new = after[stream] else {
+                return [
+                    PlannedChange(
+                        "stream",
+                        stream,
+                        "unknown",
+                        "the new program lacks it or defines it only at run time"
+                    )
+                ]
+            }
+            let old = before[stream]
+            let sources = Set(new.sources.keys).union((old?.sources ?? [:]).keys).sorted().map {
+                Self.source("\(stream)/\($0)", from: old?.sources[$0], to: new.sources[$0])
+            }
+            let ids = Set(new.shapes.keys).union((old?.shapes ?? [:]).keys).sorted()
+            return sources + ids.map { Self.state($0, of: stream, from: old, to: new) }
+        }
+    }
+
+    private static func source(_ name: String, from old: String?, to new: String?) -> PlannedChange {
+        switch (old, new) {
+        case (nil, _): PlannedChange("source", name, "new", "it starts at its configured position")
+        case (_, nil): PlannedChange("source", name, "removed", "its positions are dropped")
+        case _ where old == new: PlannedChange("source", name, "kept", "it continues at its positions")
+        default:
+            PlannedChange(
+                "source",
+                name,
+                "changed",
+                "only partitions and files with unchanged names keep their positions"
+            )
+        }
+    }
+
+    private static func state(
+        _ id: String,
+        of stream: String,
+        from old: StreamOutline?,
+        to new: StreamOutline
+    ) -> PlannedChange {
+        let name = id.hasPrefix(stream + "/") ? id : "\(stream)/\(id)"
+        guard let old, let shape = old.shapes[id] else {
+            return PlannedChange("state", name, "starts empty", old == nil ? "" : "it reflects only later input")
+        }
+        if let reason = StateChanges.text(from: [id: shape], to: new.shapes) {
+            return PlannedChange("state", name, "refused", reason)
+        }
+        let isSame = [id, CodeFingerprint.owner(id)].allSatisfy { old.fingerprints[$0] == new.fingerprints[$0] }
+        let doubt = "the code that computes it has changed, so it mixes keys or values of both versions"
+        return PlannedChange("state", name, "kept", isSame ? "" : doubt)
+    }
+}
