@@ -376,6 +376,7 @@ verify-simulation: simulator
 	$(SIMULATE_LIFE) --first $$(($(COMMIT_NUMBER) * 1000)) --seconds 60
 
 verify-binary: build test-broker sql-tools verify-life verify-compatibility
+	$(WEIR) test jobs
 	scripts/test-jobs $(WEIR) --quick
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|combined-.*|tpch|tpcds' --seeds 6-7
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog,@$(SKIP_UPGRADE))
@@ -483,6 +484,7 @@ test-custom: build-tests ## Run the connector contract against a build of Weir w
 	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*.Custom*Contract.*$(if $(FILTER),$(FILTER)*)'
 
 test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
+	$(WEIR) test jobs/$(NAME)
 	scripts/test-jobs $(WEIR) $(NAME)
 
 .PHONY: test-dashboard

@@ -40,7 +40,8 @@ struct RootCommand: ParsableCommand {
             """,
         version: "weir \(ToolVersion.current) (\(ToolVersion.commit))",
         subcommands: [
-            RunCommand.self, SQLCommand.self, SchemaCommand.self, CheckCommand.self, FormatCommand.self,
+            InitCommand.self, TestCommand.self, RunCommand.self, SQLCommand.self, SchemaCommand.self, CheckCommand.self,
+            FormatCommand.self,
             ExplainCommand.self, SimulateCommand.self, CheckpointCommand.self,
             SavepointCommand.self, VerifyCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,

@@ -1,0 +1,144 @@
+internal import ConnectorKit
+internal import Locks
+internal import RecordCodecs
+internal import TestFiles
+internal import WireFormat
+
+/// The records that the sources of one test deliver, and those that its sinks have received.
+///
+/// Isolation: any thread.
+final class TestRecords: Sendable {
+    /// The way in which the messages of a sink determine the rows that a test compares.
+    enum Meaning: Sendable {
+        /// Each message is a row, which one expectation consumes.
+        case appends
+        /// The last message of each key is a row.
+        case upserts
+        /// The messages are Debezium's envelopes, which add and remove rows.
+        case changes
+    }
+
+    private struct Topic {
+        var given: [TestMessage] = []
+        var written: [TestMessage] = []
+
+        /// The given messages that the test has reached, and the written ones, in the order of their arrival.
+        var arrived: [TestMessage] = []
+        var meaning = Meaning.appends
+        var checkedCount = 0
+        var isSource = false
+        var isSink = false
+        var isStreamed = false
+    }
+
+    private struct State {
+        var topics: [String: Topic] = [:]
+        var writtenBytes = 0
+        var streamReaderCount = 0
+    }
+
+    static let bytesLimit = 256 << 20
+
+    /// The assumed memory of a message apart from its bytes.
+    private static let messageBytes = 128
+
+    private let state = Mutex(State())
+
+    private func update<Value>(_ name: String, _ body: (inout Topic) -> Value) -> Value {
+        self.state.withLock { body(&$0.topics[name, default: Topic()]) }
+    }
+
+    var sourceNames: [String] { self.state.withLock { $0.topics.filter(\.value.isSource).keys.sorted() } }
+    var sinkNames: [String] { self.state.withLock { $0.topics.filter(\.value.isSink).keys.sorted() } }
+    var streamReaderCount: Int { self.state.withLock { $0.streamReaderCount } }
+
+    func noteSource(_ name: String, isStreamed: Bool) {
+        self.update(name) { ($0.isSource, $0.isStreamed) = (true, $0.isStreamed || isStreamed) }
+    }
+
+    func noteSink(_ name: String) { self.update(name) { $0.isSink = true } }
+    func noteStreamReader() { self.state.withLock { $0.streamReaderCount += 1 } }
+    func setMeaning(of name: String, to meaning: Meaning) { self.update(name) { $0.meaning = meaning } }
+    func isStreamed(_ name: String) -> Bool { self.update(name) { $0.isStreamed } }
+
+    // MARK: Sources
+
+    func give(_ messages: [TestMessage], to name: String) { self.update(name) { $0.given += messages } }
+    func release(_ message: TestMessage, to name: String) { self.update(name) { $0.arrived.append(message) } }
+
+    func count(of name: String, isWhole: Bool) -> Int64 {
+        Int64(self.update(name) { isWhole ? $0.given.count + $0.written.count : $0.arrived.count })
+    }
+
+    func message(_ position: Int64, of name: String, isWhole: Bool) -> TestMessage? {
+        guard position < self.count(of: name, isWhole: isWhole) else { return nil }
+        let index = Int(position)
+        return self.update(name) { topic in
+            guard isWhole else { return topic.arrived[index] }
+            return index < topic.given.count ? topic.given[index] : topic.written[index - topic.given.count]
+        }
+    }
+
+    // MARK: Sinks
+
+    func write(_ messages: [TestMessage], to name: String) throws(ConnectorError) {
+        let bytes = messages.reduce(0) { $0 + Self.messageBytes + ($1.key?.count ?? 0) + ($1.value?.count ?? 0) }
+        let total = self.state.withLock { state in
+            state.writtenBytes += bytes
+            return state.writtenBytes
+        }
+        guard total <= Self.bytesLimit else {
+            let message = "a test cannot keep more than \(Self.bytesLimit >> 20) MiB of output; give the job less input"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+        self.update(name) { topic in
+            topic.written += messages
+            topic.arrived += messages
+        }
+    }
+
+    func written(to name: String) -> [TestMessage] { self.update(name) { $0.written } }
+
+    /// Returns the rows that a sink has received since the last call, or all current rows of a sink that is updated.
+    func takeRows(of name: String, asMessages: Bool) -> [[UInt8]] {
+        let (meaning, all, checkedCount) = self.update(name) { topic in
+            (topic.meaning, topic.written, exchange(&topic.checkedCount, with: topic.written.count))
+        }
+        guard !asMessages else { return all[checkedCount...].map(\.row) }
+        switch meaning {
+        case .appends: return all[checkedCount...].map { $0.value ?? Array("null".utf8) }
+        case .upserts:
+            let last = Dictionary(all.enumerated().map { ($1.key, $0) }) { $1 }
+            return last.values.sorted().compactMap { all[$0].value }
+        case .changes: return Self.rows(after: all)
+        }
+    }
+
+    /// Returns the rows that no expectation has consumed, unless the sink is updated.
+    func takeSurplus(of name: String, asMessages: Bool) -> [[UInt8]] {
+        asMessages || self.update(name, { $0.meaning }) == .appends
+            ? self.takeRows(of: name, asMessages: asMessages) : []
+    }
+
+    private static func rows(after changes: [TestMessage]) -> [[UInt8]] {
+        var rows: [[UInt8]?] = []
+        var (places, keyed): ([[UInt8]: [Int]], [[UInt8]?: Int]) = ([:], [:])
+        for message in changes {
+            guard let envelope = message.value.flatMap(JSONValue.init(row:)) else { continue }
+            if let before = envelope[member: "before"], before != .null,
+                let place = places[before.canonicalText]?.popLast()
+            {
+                rows[place] = nil
+            } else if envelope[member: "op"] == .string("u") || envelope[member: "op"] == .string("d"),
+                let place = keyed[message.key]
+            {
+                rows[place] = nil
+            }
+            guard let after = envelope[member: "after"], after != .null else { continue }
+            places[after.canonicalText, default: []].append(rows.count)
+            keyed[message.key] = rows.count
+            rows.append(Array(after.text.utf8))
+        }
+        return rows.compactMap(\.self)
+    }
+}
