@@ -1,4 +1,4 @@
-# A secured Weir cluster. docs/operate/kubernetes.md explains how to install and operate it.
+# A secured Weir cluster. docs/operate/install.md explains how to install and operate it.
 
 # This service gives each pod a DNS name. Pods need these names before they are ready.
 apiVersion: v1
