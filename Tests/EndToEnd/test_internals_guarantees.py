@@ -1,4 +1,4 @@
-"""Guarantees of decision records 0050 and 0051, checked against a running node."""
+"""Guarantees of decision records 0051 and 0104, checked against a running node."""
 import json
 
 import harness
