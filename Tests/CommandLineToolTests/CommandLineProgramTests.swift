@@ -28,15 +28,18 @@ import Testing
         let call = Invocation("chek", "job.fl")
 
         #expect(call.status == .refused)
-        #expect(
-            call.notes == """
-                error: unknown command 'chek'; did you mean 'check'? \
-                the commands are run, sql, schema, check, fmt, explain, sim, checkpoint, savepoint, verify, why, \
-                history, node, nodes, eval, submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, \
-                services, data, postgres, backup, cluster, config, completion, manual, help
+        #expect(call.notes == "error: unknown command 'chek'; did you mean 'check'? 'weir --help' lists the commands\n")
+    }
 
-                """
-        )
+    @Test(arguments: [
+        ("version", "weir --version"), ("ps", "weir jobs"), ("describe", "weir job ID"), ("apply", "weir submit"),
+        ("delete", "weir cancel"), ("scale", "weir rescale"), ("ui", "dashboard"), ("-c", "weir sql"),
+    ])
+    func `a command of a similar tool gets a pointer`(command: String, advice: String) {
+        let call = Invocation(command, "job-1")
+
+        #expect(call.status == .refused)
+        #expect(call.notes.contains(advice))
     }
 
     @Test func `a program given without a command gets a suggestion to use run`() {

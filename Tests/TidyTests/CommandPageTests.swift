@@ -8,7 +8,7 @@ import Testing
             .filter { $0.contains("/help") }
             .map { try SourceFile.text(of: $0) ?? "" }
 
-        let commands = help.compactMap { $0.split(separator: "SUBCOMMANDS:").dropFirst().first }
+        let commands = help.flatMap { $0.split(separator: "SUBCOMMANDS:").dropFirst() }
             .flatMap { $0.matches(of: /\n  ([a-z]+)\s/).map(\.1) }
         let options = help.flatMap { $0.matches(of: /\n  (?:-\w, )?(--[a-z-]+)/).map(\.1) }
 

@@ -121,23 +121,49 @@ package enum CommandLineProgram {
     /// The argument parser would only report an unexpected argument.
     private static func unknownCommand(_ arguments: [String]) -> String? {
         // The list of all names loads the configuration of every command, so frequent commands skip it.
-        guard let first = arguments.first, !first.hasPrefix("-"), self.frequentType(named: first) == nil,
+        guard let first = arguments.first, self.frequentType(named: first) == nil,
             !RootCommand.commandNames.contains(first)
         else { return nil }
-        let names = RootCommand.shownCommandNames
+        if let advice = Self.usualCommands.first(where: { $0.names.contains(first) })?.advice {
+            return "unknown \(first.hasPrefix("-") ? "option" : "command") '\(first)'; \(advice)"
+        }
+        guard !first.hasPrefix("-") else { return nil }
         guard !first.hasSuffix(".fl"), !QueryFile.isSQL(first) else {
             return "'\(first)' is a program, not a command; try 'weir run \(first)'"
         }
-        if let advice = Self.usualCommands[first] { return "unknown command '\(first)'; \(advice)" }
-        let nearest = NearestName.of(first, among: names).map { "did you mean '\($0)'? " } ?? ""
-        return "unknown command '\(first)'; \(nearest)the commands are \(names.joined(separator: ", "))"
+        let nearest = NearestName.of(first, among: RootCommand.shownCommandNames).map { "did you mean '\($0)'? " }
+        return "unknown command '\(first)'; \(nearest ?? "")'weir --help' lists the commands"
     }
 
-    /// The advice for the commands that other systems have.
-    private static let usualCommands = [
-        "start": "'weir node' starts a node, and 'weir run' runs a program",
-        "serve": "'weir node' starts a node",
-        "status": "'weir nodes' shows the cluster, 'weir jobs' its jobs, and 'weir why' the health of a job or a view",
-        "stop": "'weir cancel' stops a job, and Ctrl-C or SIGTERM stops a node",
+    /// The advice for the commands and options that other systems have.
+    private static let usualCommands: [(names: [String], advice: String)] = [
+        (["version", "-v", "-V"], "'weir --version' prints the version"),
+        (["start"], "'weir node' starts a node, and 'weir run' runs a program"),
+        (["serve", "server", "up"], "'weir node' starts a node"),
+        (
+            ["status"],
+            "'weir nodes' shows the cluster, 'weir jobs' its jobs, and 'weir why' the health of a job or a view"
+        ),
+        (
+            ["list", "ls", "get", "ps"],
+            "'weir jobs' lists the jobs, 'weir nodes' the nodes, and 'weir data list' the data"
+        ),
+        (
+            ["describe", "inspect", "info", "show"],
+            "'weir job ID' shows a job, and 'weir schema' the columns of a table"
+        ),
+        (["apply", "deploy", "create"], "'weir submit FILE' deploys a program, and --replace updates a running one"),
+        (["stop", "kill"], "'weir cancel' stops a job, and Ctrl-C or SIGTERM stops a node"),
+        (["delete", "rm", "drop"], "'weir cancel' stops a job, and 'weir data' removes maps, queues and actors"),
+        (["scale", "modify"], "'weir rescale' changes the number of threads of a job's streams"),
+        (["top", "watch"], "'weir jobs --watch' follows the jobs, and 'weir why' shows what limits one of them"),
+        (["ui", "dashboard", "web"], "each node serves the dashboard, by default at http://127.0.0.1:8401"),
+        (["query", "-c", "--command"], "'weir sql \"SELECT 1\"' runs SQL statements"),
+        (["exec", "-e"], "'weir eval -e FORMS' evaluates FluentAI, and 'weir sql' runs SQL statements"),
+        (["repl", "shell", "console"], "'weir sql' is the prompt for SQL, and 'weir eval' the prompt for FluentAI"),
+        (["-f", "--file"], "'weir run FILE' runs a program, and 'weir submit FILE' deploys it"),
+        (["lint", "validate", "compile", "build"], "'weir check' reports the errors in a program"),
+        (["format"], "'weir fmt' formats a program"),
+        (["plan", "diff"], "'weir explain' shows how a program runs, and 'weir check --server' what it would change"),
     ]
 }

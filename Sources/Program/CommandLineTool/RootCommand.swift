@@ -39,17 +39,43 @@ struct RootCommand: ParsableCommand {
             1 a job failed, 2 invalid usage or an invalid program, 130 interrupted by Ctrl-C.
             """,
         version: "weir \(ToolVersion.current) (\(ToolVersion.commit))",
-        subcommands: [
-            InitCommand.self, TestCommand.self, RunCommand.self, SQLCommand.self, SchemaCommand.self, CheckCommand.self,
-            FormatCommand.self,
-            ExplainCommand.self, SimulateCommand.self, CheckpointCommand.self,
-            SavepointCommand.self, VerifyCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
-            NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
-            CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
-            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self, PostgresCommand.self,
-            BackupCommand.self,
-            ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
-            SQLProcessCommand.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Development",
+                subcommands: [
+                    InitCommand.self, TestCommand.self,
+                    RunCommand.self, SQLCommand.self, EvalCommand.self, SchemaCommand.self, CheckCommand.self,
+                    FormatCommand.self, ExplainCommand.self, SimulateCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Deployment",
+                subcommands: [SubmitCommand.self, CancelCommand.self, RescaleCommand.self, SavepointCommand.self]
+            ),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [
+                    JobsCommand.self, JobCommand.self, ResultsCommand.self, LogsCommand.self, ActorsCommand.self,
+                    ActorCommand.self, ServicesCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Diagnosis",
+                subcommands: [
+                    WhyCommand.self, TraceCommand.self, CheckpointCommand.self, VerifyCommand.self, HistoryCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Administration",
+                subcommands: [
+                    NodeCommand.self, NodesCommand.self, ClusterCommand.self, ConfigCommand.self, StoreCommand.self,
+                    BackupCommand.self, PostgresCommand.self, WorkerCommand.self, SQLProcessCommand.self,
+                ]
+            ),
+            CommandGroup(
+                name: "Shell and editor",
+                subcommands: [CompletionCommand.self, ManualCommand.self]
+            ),
         ]
     )
 
