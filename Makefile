@@ -255,6 +255,7 @@ lint:            ## Check the formatting and style of the Swift files, and lint 
 	@scripts/setup --lint
 	scripts/lint-scripts
 	scripts/generate-message-codecs --check
+	scripts/generate-help-topics --check
 	swift format lint --strict --recursive --parallel $(SWIFT_FILES)
 
 layers:          ## Check that imports respect the layers

@@ -489,6 +489,11 @@ let programs: [Target] = [
         ],
         isCold: true
     ),
+    target(
+        "Program/LanguageTools",
+        ["Columns", "Encodings", "FluentSyntax", "RecordCodecs", "SQLSyntax", "WireFormat"],
+        isCold: true
+    ),
     target("Program/WeirTool", ["ConnectorKit", "CommandLineTool"]),
     // The example package compiles these sources itself. They are also a target here so that every build checks them.
     .target(
@@ -535,7 +540,7 @@ let programs: [Target] = [
         [
             "BackupCore", "BackupStorage", "CatalogCore", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
-            "ConnectorKit", "NativeCode",
+            "ConnectorKit", "NativeCode", "LanguageTools",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -689,6 +694,7 @@ let testTargets: [Target] = [
         [
             "CommandLineTool", "ControlAPI", "CoreTypes", "JobsCore", "Credentials", "FluentSyntax", "JobExecution",
             "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat", "SeedKit", "Counters",
+            "LanguageTools",
         ],
         resources: ["Golden"]
     ),

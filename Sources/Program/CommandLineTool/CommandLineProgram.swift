@@ -48,6 +48,7 @@ package enum CommandLineProgram {
             console.note("error: \(problem)")
             return .refused
         }
+        if let help = TopicHelp(arguments) { return help.perform(console) }
         do {
             var command = try self.command(arguments)
             for warning in RepeatedOptions.warnings(about: arguments, of: type(of: command)) { console.note(warning) }

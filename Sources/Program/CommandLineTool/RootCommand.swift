@@ -35,6 +35,8 @@ struct RootCommand: ParsableCommand {
               weir explain count.fl   shows how it will be run, and why
               weir fmt count.fl       formats the file in the standard style
 
+            'weir help TOPIC' explains a form, a builtin or a SQL function, as in 'weir help windows'.
+
             Results go to standard output, and everything else to standard error. Exit codes: 0 success, \
             1 a job failed, 2 invalid usage or an invalid program, 130 interrupted by Ctrl-C.
             """,
