@@ -155,7 +155,9 @@ struct SubmitCommand: ToolCommand {
         let defaults = arguments.filter { $0.key.contains(".") }
         let missing = CheckedFile.check(file.source, defaults: defaults, parameters: arguments).diagnostics
             .filter { !known.contains($0) }
-        if !missing.isEmpty { console.note(DiagnosticReport(source: file.source, diagnostics: missing).text) }
+        let text = DiagnosticReport(source: file.source, diagnostics: missing).text
+        // The advice of the connector also serves `weir run`, which is the only command with that option.
+        if !missing.isEmpty { console.note(text.replacing(" or --dev-broker", with: "")) }
     }
 
     func perform(_ console: Console) -> CommandStatus {
@@ -205,6 +207,7 @@ struct SubmitCommand: ToolCommand {
             )
             return .refused
         }
+        if self.from == nil { ConnectorDefaults.warn(ofUnsubmitted: source.bytes, parameters: arguments, console) }
         var submission = SubmissionDocument(
             source: source.bytes,
             name: source.name,

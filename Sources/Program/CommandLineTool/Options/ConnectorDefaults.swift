@@ -33,6 +33,19 @@ enum ConnectorDefaults {
         }
     }
 
+    /// Prints a warning if a submitted program may rely on this process's brokers, which the nodes do not receive.
+    static func warn(ofUnsubmitted source: [UInt8], parameters: [String: String], _ console: Console) {
+        let text = String(decoding: source, as: UTF8.self).lowercased()
+        guard let brokers = ProcessEnvironment.value("WEIR_KAFKA_BROKERS"),
+            ["(kafka-", "kafka'"].contains(where: { text.contains($0) }),
+            !["brokers", "bootstrap.servers"].contains(where: { text.contains($0) || parameters["kafka.\($0)"] != nil })
+        else { return }
+        console.note(
+            "warning: WEIR_KAFKA_BROKERS is not submitted, because the nodes use their own environment; to use these "
+                + "brokers, add -D kafka.brokers=\(brokers)"
+        )
+    }
+
     /// Returns the settings from the environment and from the `-D` parameters whose names contain a dot.
     static func values(_ parameters: [String: String]) -> [String: String] {
         var values: [String: String] = [:]

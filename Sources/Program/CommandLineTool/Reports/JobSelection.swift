@@ -58,7 +58,7 @@ struct JobSelection {
                 String(job.restarts?.count ?? 0),
                 job.submittedAt.map { Timestamp.text($0 / 1_000 * 1_000) } ?? "",
                 job.duration(at: now).map { Quantity.estimate(.milliseconds($0)) } ?? "",
-                PlainText.line(job.program),
+                PlainText.line(job.view ?? job.program),
             ]
         }
         let lines = TextTable.text([head] + rows).split(separator: "\n").map { String($0) }
