@@ -924,6 +924,7 @@ let fuzzTargets: [Target] = [
     fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
     fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
     fuzz("TestFiles", ["TestFiles"]),
+    fuzz("LanguageServer", ["FluentSyntax", "LanguageTools"]),
     fuzz("Backups", ["APIClient", "BackupCore"]),
     fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
 ]

@@ -76,7 +76,7 @@ struct RootCommand: ParsableCommand {
             ),
             CommandGroup(
                 name: "Shell and editor",
-                subcommands: [CompletionCommand.self, ManualCommand.self]
+                subcommands: [LanguageServerCommand.self, CompletionCommand.self, ManualCommand.self]
             ),
         ]
     )

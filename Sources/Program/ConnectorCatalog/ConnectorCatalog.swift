@@ -41,7 +41,11 @@ package struct ConnectorCatalog: ListingResolver {
     ///
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
-        let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
+        self.init(ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram))
+    }
+
+    init(_ context: ConnectorContext) {
+        let defaults = context.defaults
         let stores = Self.makeStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [

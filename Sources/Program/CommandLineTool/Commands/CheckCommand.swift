@@ -161,7 +161,7 @@ struct CheckCommand: ToolCommand {
 
     /// Returns the errors that only the compiler detects, such as an invalid regular expression or a function that is
     /// too large.
-    private static func refusals(of program: Program) -> [Diagnostic] {
+    static func refusals(of program: Program) -> [Diagnostic] {
         var compiler = ProgramCompiler()
         do {
             _ = try compiler.add(program)
