@@ -252,13 +252,14 @@ class Files(WithShop):
 
 
 class Terminal:
-    """`weir sql` on a pseudo-terminal that is 60 columns wide."""
+    """A prompt on a pseudo-terminal that is 60 columns wide."""
 
-    def __init__(self, home):
+    def __init__(self, home, arguments=("sql",), prompt="weir> "):
+        self.prompt = prompt
         self.descriptor, child = pty.openpty()
         fcntl.ioctl(child, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 60, 0, 0))
         self.process = subprocess.Popen(
-            [WEIR, "sql"],
+            [WEIR, *arguments],
             stdin=child,
             stdout=child,
             stderr=child,
@@ -267,7 +268,7 @@ class Terminal:
             preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0),
         )
         os.close(child)
-        self.type("", until="weir> ")
+        self.type("", until=prompt)
 
     def type(self, keys, until):
         """Sends keys, and returns the output up to a match of the pattern."""
@@ -280,7 +281,7 @@ class Terminal:
         return output.decode()
 
     def enter(self, line):
-        return self.type(line + "\n", until=r"\n.*weir> ")
+        return self.type(line + "\n", until=r"\n.*" + self.prompt)
 
     def close(self):
         self.process.kill()

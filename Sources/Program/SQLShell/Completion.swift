@@ -54,6 +54,12 @@ struct Completion {
         }
     }
 
+    /// Finds the names that complete the last word of a FluentAI form.
+    init(formBefore before: String, among names: [String]) {
+        self.word = before.suffix { !$0.isWhitespace && !"()[]{}'\"".contains($0) }
+        self.names = self.matches(names)
+    }
+
     /// The longest text with which all names start, or the word itself if that text adds nothing.
     var replacement: String {
         let common = self.names.reduce(self.names.first ?? "") { common, name in

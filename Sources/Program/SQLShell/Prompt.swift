@@ -47,23 +47,19 @@ struct Prompt {
     static let commands = [".format", ".help", ".quit", ".rows", ".schema", ".tables", ".timer", "\\timing"]
 
     private let shell: SQLShell
-    private let input: any LineInput
-    private var history: StatementHistory?
-    private var lastEntry = ""
+    private var input: RecordedInput
     private var showsTime = false
 
     init(shell: SQLShell, input: any LineInput, history: StatementHistory?) {
         self.shell = shell
-        self.input = input
-        self.history = history
+        self.input = RecordedInput(input, history: history, console: shell.console)
     }
 
     mutating func run() -> SQLShell.Status {
         self.note("Enter SQL statements that end with a semicolon, or .help for help.")
-        self.useHistory { [input] history throws(EnvironmentError) in try history.load().forEach(input.remember) }
         var pending: [UInt8] = []
         while true {
-            let typed = self.input.read(prompt: pending.isEmpty ? "weir> " : "   -> ") { [shell] before, after in
+            let typed = self.input.lines.read(prompt: pending.isEmpty ? "weir> " : "   -> ") { [shell] before, after in
                 let earlier = String(decoding: pending, as: UTF8.self)
                 return Completion(before: "\(earlier)\n\(before)", after: after, session: shell.session)
             }
@@ -92,7 +88,7 @@ struct Prompt {
         if command.hasPrefix("\\") && SQLParser.isComplete(pending + "\nend;".utf8)
             || pending.isEmpty && (isKnown || command.hasPrefix("."))
         {
-            self.remember(line)
+            self.input.remember(line)
             guard command == "\\r" else { return self.perform(Self.synonyms[command] ?? command, argument) }
             pending = []
             return nil
@@ -105,7 +101,7 @@ struct Prompt {
         guard line.contains(where: { $0 == ";" || $0 == "/" }), SQLParser.isComplete(pending) else { return nil }
         let text = String(decoding: pending, as: UTF8.self)
         pending = []
-        self.remember(text)
+        self.input.remember(text)
         return self.execute(text)
     }
 
@@ -155,23 +151,6 @@ struct Prompt {
     ///
     /// It is limited because the displayed rows are kept in memory.
     private static let rowLimitMaximum = 100_000
-
-    private mutating func remember(_ entry: String) {
-        guard entry != self.lastEntry else { return }
-        self.lastEntry = entry
-        self.input.remember(entry)
-        self.useHistory { history throws(EnvironmentError) in try history.append(entry) }
-    }
-
-    /// Accesses the history file, and stops using it after the first failure.
-    private mutating func useHistory(_ body: (StatementHistory) throws(EnvironmentError) -> Void) {
-        do {
-            if let history { try body(history) }
-        } catch {
-            self.note("warning: the history will not be saved: \(error)")
-            self.history = nil
-        }
-    }
 
     private func note(_ text: String) { self.shell.console.note(text) }
 }

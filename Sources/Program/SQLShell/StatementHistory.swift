@@ -20,11 +20,18 @@ struct StatementHistory {
     private static let entryBytesLimit = 16 << 10
     private static let fileBytesLimit = 128 << 20
 
-    let path: String
+    private let path: String
+    private let hasSecret: ([UInt8]) -> Bool
 
-    /// The history in the user's home directory, or nil if there is no such directory.
+    /// The history of SQL statements.
     static var standard: StatementHistory? {
-        ProcessEnvironment.value("HOME").map { StatementHistory(path: "\($0)/.weir_sql_history") }
+        StatementHistory(named: ".weir_sql_history") { !SQLSecrets(in: $0).isEmpty }
+    }
+
+    /// Creates a history in the user's home directory, or returns nil if there is no such directory.
+    init?(named name: String, hasSecret: @escaping ([UInt8]) -> Bool) {
+        guard let home = ProcessEnvironment.value("HOME") else { return nil }
+        (self.path, self.hasSecret) = ("\(home)/\(name)", hasSecret)
     }
 
     /// Returns the most recent entries, oldest first.
@@ -41,7 +48,7 @@ struct StatementHistory {
     /// Stores an entry unless it contains a secret or is too long.
     func append(_ entry: String) throws(EnvironmentError) {
         let bytes = Array(entry.utf8)
-        guard bytes.count <= Self.entryBytesLimit, SQLSecrets(in: bytes).isEmpty else { return }
+        guard bytes.count <= Self.entryBytesLimit, !self.hasSecret(bytes) else { return }
         let descriptor = PathCalls.open(self.path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .last("save the history to '\(self.path)'") }
         defer { close(descriptor) }
@@ -72,5 +79,37 @@ struct StatementHistory {
             bytes.append(escaped == UInt8(ascii: "n") ? Self.newline : escaped ?? byte)
         }
         return String(decoding: bytes, as: UTF8.self)
+    }
+}
+
+/// The input of a prompt, whose entries the user can recall in this session and in later ones.
+struct RecordedInput {
+    let lines: any LineInput
+    private let console: any ShellConsole
+    private var history: StatementHistory?
+    private var lastEntry = ""
+
+    init(_ lines: any LineInput, history: StatementHistory?, console: any ShellConsole) {
+        self.lines = lines
+        self.console = console
+        self.history = history
+        self.useHistory { history throws(EnvironmentError) in try history.load().forEach(lines.remember) }
+    }
+
+    mutating func remember(_ entry: String) {
+        guard entry != self.lastEntry else { return }
+        self.lastEntry = entry
+        self.lines.remember(entry)
+        self.useHistory { history throws(EnvironmentError) in try history.append(entry) }
+    }
+
+    /// Accesses the history file, and stops using it after the first failure.
+    private mutating func useHistory(_ body: (StatementHistory) throws(EnvironmentError) -> Void) {
+        do {
+            if let history { try body(history) }
+        } catch {
+            self.console.note("warning: the history will not be saved: \(error)")
+            self.history = nil
+        }
     }
 }

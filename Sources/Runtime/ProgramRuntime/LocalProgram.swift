@@ -36,8 +36,10 @@ package final class LocalProgram: RunnableProgram {
     }
 
     /// Evaluates the program's top-level forms in order, and waits for its jobs and actors to finish.
-    package func run() -> RunOutcome {
-        let outcome = self.evaluate(runs: true)
+    package func run() -> RunOutcome { self.run { _ in self.evaluate(runs: true) } }
+
+    func run(evaluating evaluate: (ProgramContext) -> RunOutcome) -> RunOutcome {
+        let outcome = evaluate(self.context)
         defer {
             self.context.services.close()
             self.context.jobStore.close()
@@ -93,10 +95,7 @@ package final class LocalProgram: RunnableProgram {
             }
             return .finished
         } catch {
-            switch error {
-            case .refused(let diagnostics): return .refused(diagnostics)
-            case .failed(let text): return .failed(text)
-            }
+            return error.outcome
         }
     }
 
@@ -200,4 +199,11 @@ package final class LocalProgram: RunnableProgram {
 package enum ProgramProblem: Error, Sendable {
     case refused([Diagnostic])
     case failed(String)
+
+    var outcome: RunOutcome {
+        switch self {
+        case .refused(let diagnostics): .refused(diagnostics)
+        case .failed(let text): .failed(text)
+        }
+    }
 }

@@ -48,7 +48,12 @@ struct ProgramEvaluation: ~Copyable {
     /// Compiles the program.
     ///
     /// If `isPlanning` is true, only its definitions are evaluated, without side effects.
-    init(_ program: Program, context: ProgramContext, isPlanning: Bool) throws(ProgramProblem) {
+    init(
+        _ program: Program,
+        context: ProgramContext,
+        isPlanning: Bool,
+        handles: ProgramHandles = ProgramHandles()
+    ) throws(ProgramProblem) {
         var compiler = ProgramCompiler()
         do {
             self.forms = try compiler.add(program)
@@ -62,7 +67,7 @@ struct ProgramEvaluation: ~Copyable {
         self.machine = Machine(
             program: compiler.finish(),
             limits: context.machineLimits(memoryBytes: MachineLimits().memoryBytes),
-            host: ProgramHost(context: context, isPlanning: isPlanning)
+            host: ProgramHost(context: context, isPlanning: isPlanning, handles: handles)
         )
         self.machine.stop(when: { [context] in context.wasCancelled })
     }
@@ -99,6 +104,20 @@ struct ProgramEvaluation: ~Copyable {
         }
         if let deviation = self.machine.host.journal.deviation { throw self.problem(deviation) }
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
+    }
+
+    /// Returns the value of a global in the form in which a prompt keeps it for later entries.
+    func saved(_ name: String) throws(ProgramProblem) -> Constant {
+        self.machine.host.handles.exportsNumbers = true
+        defer { self.machine.host.handles.exportsNumbers = false }
+        do {
+            return try self.machine.export(self.machine.global(name) ?? .nil, at: SourceRange(start: 0, end: 0))
+        } catch {
+            throw .failed(
+                "cannot keep \(name) for later entries: it contains results that are read on demand, a Raft node, a "
+                    + "function of letrec or too deep a value; use it in a let, or load results with (concat results)"
+            )
+        }
     }
 
     /// Runs a store operation that is not associated with any top-level form.

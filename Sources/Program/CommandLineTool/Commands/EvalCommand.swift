@@ -2,6 +2,7 @@ internal import APIClient
 import ArgumentParser
 import ControlAPI
 import FluentSyntax
+private import Glibc
 internal import JobManagement
 import JobsCore
 internal import NodeRuntime
@@ -11,7 +12,7 @@ import ProgramRuntime
 struct EvalCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "eval",
-        abstract: "Evaluate a program's forms against a cluster.",
+        abstract: "Evaluate FluentAI forms against a cluster, or open a prompt.",
         discussion: """
             The forms are evaluated locally, in order, and values other than nil are printed. Jobs that they \
             submit and actors that they define run on the cluster.
@@ -19,6 +20,7 @@ struct EvalCommand: ToolCommand {
               weir eval -e '(cluster:nodes)'
               weir eval settings.fl --server 10.0.0.5:8401
               echo '(cluster:leader)' | weir eval
+              weir eval     opens a prompt, which keeps its definitions
 
             A program that subscribes to membership changes, for example with cluster:on-node-join, runs \
             until it is stopped.
@@ -71,6 +73,9 @@ struct EvalCommand: ToolCommand {
         options.submitsJobs = true
         options.showsValues = true
         options.joining = ProgramNodes(runtime: NodeCommand.runtime)
+        if self.file == nil, self.expression.isEmpty, isatty(STDIN_FILENO) == 1 {
+            return EvalPrompt(console: console, options: options).run()
+        }
         let (path, expression) = (self.file ?? ProgramFile.standardInput, self.expression)
         return RunSession(console: console, style: .standard).run(
             program: { () throws(CheckedFile.Problem) in

@@ -48,6 +48,9 @@ final class ProgramActors: Sendable {
 
     var types: [ActorType] { self.running.withLock { $0.types } }
 
+    /// Takes over the types that an earlier entry of a prompt has deployed.
+    func adopt(_ types: [ActorType]) { self.running.withLock { $0.types = types } }
+
     /// Returns the client for sending messages to actors, including those of other programs.
     func client(in context: ProgramContext) throws(EvaluationError.Code) -> ActorClient {
         if let client = self.running.withLock({ $0.client }) { return client }

@@ -24,6 +24,12 @@ final class ProgramHandles {
     /// A program that refers to the same map, queue or lock repeatedly always gets the same handle.
     private var dataHandles: [DataReference: Value] = [:]
 
+    /// Whether a handle is exported as a call that returns it again, which is how a prompt keeps it between entries.
+    var exportsNumbers = false
+
+    /// The name of that call, which a program cannot contain.
+    private static let numberedCall = "#handle"
+
     func add(_ handle: ProgramHandle) -> Value {
         self.handles.append(handle)
         return Value(.handle, bits: UInt64(self.handles.count - 1))
@@ -38,6 +44,10 @@ final class ProgramHandles {
         _ call: ConnectorEvaluation,
         at range: SourceRange
     ) throws(EvaluationError) -> Value {
+        if call.name == Self.numberedCall, let number = call.arguments.first?.bits {
+            guard case .data(let reference, _) = self.handles[Int(number)] else { return Value(.handle, bits: number) }
+            return self.dataHandles[reference] ?? .nil
+        }
         var arguments: [Constant] = []
         for value in call.arguments { arguments.append(try self.constant(of: value, in: call.name, at: range)) }
         var options: [ConnectorOption] = []
@@ -98,6 +108,11 @@ final class ProgramHandles {
     func constant(ofHandle handle: Int) -> Constant? {
         guard self.handles.indices.contains(handle) else { return nil }
         switch self.handles[handle] {
+        // The index of a Raft node is valid only in one evaluation.
+        case .raftNode: return nil
+        case _ where self.exportsNumbers:
+            let (number, nowhere) = (Constant.integer(Int64(handle)), SourceRange(start: 0, end: 0))
+            return .connector(ConnectorCall(name: Self.numberedCall, arguments: [number], options: [], range: nowhere))
         case .connector(let call), .data(_, let call): return .connector(call)
         default: return nil
         }

@@ -15,7 +15,7 @@ struct ProgramHost: ~Copyable, MachineHost {
 
     /// Whether a call was skipped because the program is being planned.
     private(set) var hasLeftOut = false
-    let handles = ProgramHandles()
+    let handles: ProgramHandles
     let journal: CallJournal
 
     private let console: ConsoleBuiltins
@@ -25,8 +25,9 @@ struct ProgramHost: ~Copyable, MachineHost {
     var data: DataBuiltins
     private var services: ServiceBuiltins
 
-    init(context: ProgramContext, isPlanning: Bool) {
+    init(context: ProgramContext, isPlanning: Bool, handles: ProgramHandles) {
         self.context = context
+        self.handles = handles
         self.isPlanning = isPlanning
         self.journal = CallJournal(context: context)
         self.console = ConsoleBuiltins(context: context)
