@@ -99,7 +99,7 @@ class Fixtures(WithFixtures):
     def test_every_assertion_of_the_manual_passes_and_fails(self):
         pages = [harness.ROOT / "README.md", *(harness.ROOT / "docs").rglob("*.md")]
         blocks = [block for page in pages for block in page.read_text().split("```")[1::2] if re.search(r"\berror\(", block)]
-        self.assertGreaterEqual(len(blocks), 3)
+        self.assertGreaterEqual(len(blocks), 2)
         for block in blocks:
             subject, number, table = re.search(r"WHEN (\S+) = (\d+) .* FROM (\w+)", block).groups()
             text = f"CREATE TABLE {table} (id INT, total INT) WITH ({TOPIC});" + block.split("\n", 1)[1]

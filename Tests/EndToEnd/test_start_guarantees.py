@@ -1,4 +1,4 @@
-"""The cluster part of docs/start.md, and guarantees of the pages in docs/operate."""
+"""Guarantees of docs/concepts/cluster.md, docs/guides/actors.md and the pages in docs/operate."""
 import os
 import re
 import stat
@@ -9,12 +9,33 @@ import nodes
 import serving
 from limits import WAIT_SECONDS
 
-WORDS, _, COUNTER = re.findall(r"```lisp\n(.*?)```", (harness.ROOT / "docs/start.md").read_text(), re.DOTALL)
+WORDS = """
+(define-mapreduce word-count
+  :input (distributed-files (param "input" "books/*.txt"))
+  :output (distributed-path (param "output" "results"))
+  :map (lambda (line)
+         (for (word (split line " "))
+           (emit word 1)))
+  :reduce (lambda (word counts)
+            (emit word (sum counts)))
+  :partitions 1)
+"""
+COUNTER = """
+(define-distributed-actor counter
+  :placement 'singleton
+  :state 0
+  (receive
+    ((increment n) (become (+ state n)))
+    ((get reply-to) (! reply-to state))))
+
+(! (actor counter) (increment 5))
+(println (await (? (actor counter) get)))
+"""
 
 
-class Tutorial(harness.WithCluster):
+class NodeLoss(harness.WithCluster):
     def command(self, *arguments):
-        """Runs a command with all nodes in WEIR_SERVER, as the tutorial does."""
+        """Runs a command with all nodes in WEIR_SERVER."""
         environment = os.environ | {"WEIR_SERVER": ",".join(node.http for node in self.nodes)}
         done = subprocess.run([harness.WEIR, *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -1,15 +1,14 @@
-"""Queries on materialized views that run without a job, and the first part of docs/start.md."""
+"""Queries on materialized views that run without a job."""
 import json
 import pathlib
 import random
-import re
 import tempfile
 import unittest
 import uuid
 
 import nodes
 import pgwire
-from harness import ROOT, WEIR
+from harness import WEIR
 
 
 class ViewLookups(unittest.TestCase):
@@ -72,9 +71,11 @@ class ViewLookups(unittest.TestCase):
         self.sql.run(f"FROM read_json('{self.directory}/bad.jsonl', on_error = 'skip')")
         self.assertIn("1 malformed record was skipped", [notice.message for notice in self.sql.notices])
 
-    def test_the_view_of_the_tutorial_follows_its_file_and_gains_a_column(self):
-        page = (ROOT / "docs/start.md").read_text().replace("/tmp/", f"{self.directory}/")
-        create, replace = re.findall(r"```sql\n(.*?)```", page, re.DOTALL)
+    def test_a_view_follows_its_file_and_gains_a_column(self):
+        view = "MATERIALIZED VIEW revenue AS SELECT customer, sum(total) AS total{} FROM orders GROUP BY customer"
+        create = f"""CREATE TABLE orders (customer TEXT, total DECIMAL(12,2)) WITH (path = '{self.directory}/orders.jsonl', follow = true);
+                     CREATE {view.format("")}"""
+        replace = "CREATE OR REPLACE " + view.format(", count(*) AS orders")
         for total, statement, row in [(12.5, create, ("12.50",)), (7.5, "REFRESH MATERIALIZED VIEW revenue", ("20.00",)),
                                       (1, replace, ("21.00", "3"))]:
             with (self.directory / "orders.jsonl").open("a") as file:

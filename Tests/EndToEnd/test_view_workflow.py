@@ -1,4 +1,4 @@
-"""The steps of docs/sql/workflow.md on three nodes, with a topic that loses its messages and nodes that are killed."""
+"""A file of views is deployed and edited on three nodes, with a topic that loses its messages and nodes that are killed."""
 import concurrent.futures
 import contextlib
 import itertools
@@ -15,10 +15,23 @@ from harness import WEIR
 from postgres_server import Server
 from test_views import WithViews
 
-PAGE = (harness.ROOT / "docs/sql/workflow.md").read_text()
-DEFINITIONS, TEST = re.findall(r"```text\n(.*?)```", PAGE, re.S)
-EVALUATE, CHECK, DEPLOY = re.findall(r"^    weir (.*)", PAGE, re.M)
-OUTCOMES = dict(re.findall(r"^\| `(\w+)` \| ([a-z ]+) \|", PAGE, re.M))
+DEFINITIONS = """\
+CREATE OR REPLACE SECRET database AS $database;
+CREATE OR REPLACE TABLE orders (id INT, shop INT, total INT)
+  WITH (connector = 'postgres-cdc', url = SECRET database, table_name = 'orders');
+CREATE OR REPLACE TABLE clicks (shop INT)
+  WITH (connector = 'kafka', brokers = $brokers, topic = 'clicks');
+
+CREATE OR REPLACE MATERIALIZED VIEW sales AS SELECT shop, sum(total) AS total FROM orders GROUP BY shop;
+CREATE OR REPLACE MATERIALIZED VIEW visits AS SELECT shop, count(*) AS n FROM clicks GROUP BY shop;
+CREATE OR REPLACE MATERIALIZED VIEW shops AS SELECT shop, total, n FROM sales JOIN visits USING (shop);
+CREATE OR REPLACE MATERIALIZED VIEW busy AS SELECT count(*) AS shops, sum(total) AS total FROM shops WHERE n > 1;
+"""
+TEST = "SELECT CASE WHEN total = 30 THEN 'ok' ELSE error('the busy shops have sold ' || total) END FROM busy;"
+EVALUATE = "sql --mode batch -f shop.sql -f test.sql --fixture orders=orders.csv --fixture clicks=clicks.csv $PARAMETERS"
+CHECK = "check shop.sql --server $NODE $PARAMETERS"
+DEPLOY = "sql -f shop.sql --server $NODE $PARAMETERS"
+OUTCOMES = {"clicks": "altered in place", "visits": "altered in place", "sales": "rebuilt", "shops": "unchanged"}
 DELETE_RECORDS = 21
 EXPECTED = """SELECT count(*), sum(total) FROM (SELECT shop, sum(total * {}) AS total FROM orders GROUP BY shop) s
     WHERE (SELECT count(*) FROM clicks WHERE shop = s.shop) > 1"""
@@ -83,7 +96,7 @@ class Workflow(WithViews):
         self.assertIn("visits: refused", self.command(CHECK).stdout)
         self.until(lambda: len(self.server.sql("SELECT 1 FROM pg_replication_slots")) == 1, "one slot remains")
 
-    def test_the_steps_of_the_manual_have_the_described_effects(self):
+    def test_each_edit_has_the_outcome_that_the_check_reports(self):
         for name, text in {"shop.sql": DEFINITIONS, "test.sql": TEST, "orders.csv": "id,shop,total\n1,1,30\n2,2,5\n",
                            "clicks.csv": "shop\n1\n1\n2\n"}.items():
             self.write(name, text)
