@@ -251,12 +251,21 @@ demo-postgres: build ## Start PostgreSQL, pgbench and a job, and show the job's 
 demo-stream: build test-broker ## Run the clickstream job between two Kafka topics, and show events produced, windows written and lag
 	scripts/demo-stream $(WEIR)
 
-lint:            ## Check the formatting and style of the Swift files, and lint the scripts and the workflows
+lint: docs       ## Check the formatting and style of the Swift files, lint the scripts and the workflows, and build the site
 	@scripts/setup --lint
 	scripts/lint-scripts
 	scripts/generate-message-codecs --check
 	scripts/generate-help-topics --check
 	swift format lint --strict --recursive --parallel $(SWIFT_FILES)
+
+.PHONY: docs reference
+docs:            ## Build the manual as a site with search in .build-docs/, and check its links
+	@scripts/setup --docs
+	.build/docs/bin/mkdocs build
+	@echo "To read the site, run: python3 -m http.server --bind 127.0.0.1 --directory .build-docs"
+
+reference: build ## Regenerate the commands, settings and metrics in docs/reference (writes)
+	scripts/generate-reference $(WEIR)
 
 layers:          ## Check that imports respect the layers
 	scripts/check-layers
