@@ -3,7 +3,7 @@
 /// A later piece replaces the entries of earlier ones. A new piece *absorbs* the newest pieces of a similar size, whose
 /// chunks are copied in front of its own. A *sweep* reclaims obsolete entries: each checkpoint also writes a stretch of
 /// unchanged state, and the pieces before the sweep are dropped when it ends.
-/// `docs/decisions/0171-checkpoints-concatenate-pieces-and-sweep-state.md` gives the reasons for the limits.
+/// `docs/decisions/0178-workers-write-their-own-state-and-output.md` gives the reasons for the limits.
 package struct PieceChain {
     /// The name of a piece that a sweep stores for a later checkpoint.
     package static let pendingName = "(pending)"

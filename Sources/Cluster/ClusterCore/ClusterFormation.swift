@@ -4,7 +4,7 @@
 /// creates a cluster, after all peers have reported the same empty state in two consecutive rounds. They were then all
 /// empty at one instant between the rounds. A timeout never permits the creation of a cluster.
 ///
-/// Source: docs/decisions/0145-peers-form-a-cluster-from-a-shared-secret.md
+/// Source: docs/decisions/0021-a-cluster-has-one-certificate-authority-and-uses-ed25519-keys.md
 package struct ClusterFormation: Sendable {
     package enum State: Hashable, Sendable {
         /// The node belongs to no cluster.

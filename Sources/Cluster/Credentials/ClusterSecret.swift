@@ -6,7 +6,7 @@ internal import Platform
 ///
 /// The key also depends on the random ID of the cluster, so certificates are never valid in a later cluster.
 ///
-/// Source: docs/decisions/0145-peers-form-a-cluster-from-a-shared-secret.md
+/// Source: docs/decisions/0021-a-cluster-has-one-certificate-authority-and-uses-ed25519-keys.md
 package struct ClusterSecret: Sendable, CustomStringConvertible, CustomReflectable {
     /// An error that never quotes the secret.
     package struct Problem: Error, CustomStringConvertible {

@@ -3,7 +3,7 @@
 /// Such times are discarded if a punctual record follows them. Otherwise, a source that has been seen to follow the
 /// clock accepts them when the clock reaches them, and any other source accepts them as a replay.
 ///
-/// Source: docs/decisions/0161-the-watermark-waits-for-punctual-records.md
+/// Source: docs/decisions/0121-event-time-advances-only-on-evidence.md
 package struct FutureTimes: Sendable {
     /// The consecutive future times of a split.
     struct Run {

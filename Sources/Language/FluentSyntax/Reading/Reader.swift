@@ -3,7 +3,7 @@
 /// It continues after an error and collects all diagnostics. It uses an explicit stack instead of recursion. Forms
 /// nested deeper than ``nestingLimit`` are reported and omitted, so that later passes can walk the tree recursively.
 ///
-/// Source: docs/language/values.md, Reading.
+/// Source: docs/language/values.md, Syntax.
 package struct Reader {
     /// The maximum nesting depth, inclusive.
     ///

@@ -10,7 +10,7 @@ internal import Platform
 ///
 /// This node evaluates the top-level code, and a worker process runs the streams that this code submits. Both parts
 /// share one epoch, and the job ends when both have ended. See
-/// `docs/decisions/0088-the-manager-evaluates-a-mixed-program.md`.
+/// `docs/decisions/0178-workers-write-their-own-state-and-output.md`.
 final class MixedProgramRun: ManagedRun {
     private struct State {
         var epoch: UInt64?
