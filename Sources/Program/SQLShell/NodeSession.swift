@@ -84,10 +84,7 @@ final class NodeSession: Sendable {
             ) {
                 if isWritable.value, !cancellation.isCancelled { isWritable.value = console.writeResults($0) }
             }
-            for notice in reply.notices {
-                // A notice has no level, and the progress of a new view is not a problem.
-                console.note("\(notice.hasPrefix("waiting for ") ? "note" : "warning"): \(notice)")
-            }
+            for notice in reply.notices { console.note("warning: \(notice)") }
             return reply
         }
         return isWritable.value

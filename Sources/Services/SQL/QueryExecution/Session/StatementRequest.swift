@@ -98,6 +98,13 @@ extension StatementComponent {
     }
 
     func notify(_ message: String) { self.session.observer.log(.warning, message) }
+
+    func relay(_ notice: ViewNotice) {
+        switch notice {
+        case .progress(let message): self.session.observer.log(.info, message)
+        case .warning(let message): self.notify(message)
+        }
+    }
 }
 
 /// The position of a batch of statements, and what it has produced so far.

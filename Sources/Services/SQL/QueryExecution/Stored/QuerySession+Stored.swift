@@ -5,6 +5,12 @@ package import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
 
+/// A message for the client of a statement that waits for a view.
+package enum ViewNotice: Sendable {
+    case progress(String)
+    case warning(String)
+}
+
 /// The service that builds materialized views and supplies their rows.
 ///
 /// Isolation: any thread that may block.
@@ -25,7 +31,7 @@ package protocol ViewProvider: Sendable {
         for generation: String,
         of view: StoredObject,
         cancellation: QueryCancellation,
-        warn: (String) -> Void
+        report: (ViewNotice) -> Void
     ) throws(QueryError)
 
     /// Returns whether all members of the cluster can change views in place, and run the scripts that have rules.
@@ -46,7 +52,7 @@ package protocol ViewProvider: Sendable {
     /// Returns why building a view again could correct it, and whether it is unusable or wrong without that.
     func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)?
 
-    func refresh(_ view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) throws(QueryError)
+    func refresh(_ view: StoredObject, cancellation: QueryCancellation, report: (ViewNotice) -> Void) throws(QueryError)
 
     /// Returns the view's rows and then its changes, each after the columns `batch` and `diff`.
     func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor

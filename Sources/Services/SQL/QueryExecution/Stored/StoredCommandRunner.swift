@@ -81,11 +81,11 @@ struct StoredCommandRunner: StatementComponent {
             try deployer.readBoundedTables(of: ancestor, in: state)
             // The view's own warnings include those of its inputs.
             try self.server.views.refresh(ancestor, cancellation: self.cancellation) {
-                if $0.hasPrefix("waiting") { self.notify($0) }
+                if case .progress = $0 { self.relay($0) }
             }
         }
         try deployer.readBoundedTables(of: view, in: state)
-        try self.server.views.refresh(view, cancellation: self.cancellation, warn: self.notify)
+        try self.server.views.refresh(view, cancellation: self.cancellation, report: self.relay)
     }
 
     private func alter(_ syntax: AlterationSyntax, _ statement: Statement) throws(QueryError) {

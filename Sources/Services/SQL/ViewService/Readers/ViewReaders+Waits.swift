@@ -21,11 +21,11 @@ extension ViewReaders {
         for generation: String,
         of view: StoredObject,
         cancellation: QueryCancellation,
-        warn: (String) -> Void
+        report: (ViewNotice) -> Void
     ) throws(QueryError) {
         let own = [view.pending, view.current].compactMap(\.self).first { $0.id == generation }
         do throws(QueryError) {
-            try self.watch(view, cancellation, warn) { object throws(QueryError) in
+            try self.watch(view, cancellation, report) { object throws(QueryError) in
                 let subject = "cannot build the materialized view '\(view.name)'"
                 if let pending = object.pending, pending.id == generation {
                     guard let (code, message) = pending.creationFailure else { return pending }
@@ -53,19 +53,19 @@ extension ViewReaders {
             guard catalog[view.key]?.current?.id == generation else { throw error }
         }
         do { try self.awaitLoad(of: view, cancellation) } catch { if error != .cancelled { throw error } }
-        self.reportHealth(of: view, warn)
+        self.reportHealth(of: view) { report(.warning($0)) }
     }
 
     package func refresh(
         _ view: StoredObject,
         cancellation: QueryCancellation,
-        warn: (String) -> Void
+        report: (ViewNotice) -> Void
     ) throws(QueryError) {
         var first: [String?]?
         var isHurried = false
         var started: (view: StoredObject, generation: String)?
         var request: (job: UInt64, token: UInt64, round: UInt64)?
-        try self.watch(view, cancellation, warn) { object throws(QueryError) in
+        try self.watch(view, cancellation, report) { object throws(QueryError) in
             guard let current = object.current else { return object.pending }
             if object.isCapture, self.needsSnapshot(object) {
                 return try self.awaitSnapshot(of: object, since: view, &isHurried)
@@ -95,9 +95,9 @@ extension ViewReaders {
         }
         guard let started else {
             try self.awaitLoad(of: view, cancellation)
-            return self.reportHealth(of: view, warn)
+            return self.reportHealth(of: view) { report(.warning($0)) }
         }
-        try self.wait(for: started.generation, of: started.view, cancellation: cancellation, warn: warn)
+        try self.wait(for: started.generation, of: started.view, cancellation: cancellation, report: report)
     }
 
     package func repair(of view: StoredObject) throws(QueryError) -> (reason: String, isRequired: Bool)? {
@@ -197,7 +197,7 @@ extension ViewReaders {
     private func watch(
         _ view: StoredObject,
         _ cancellation: QueryCancellation,
-        _ warn: (String) -> Void,
+        _ report: (ViewNotice) -> Void,
         awaited: (StoredObject) throws(QueryError) -> Generation?
     ) throws(QueryError) {
         let startedAt = self.follower.clock.now
@@ -222,7 +222,7 @@ extension ViewReaders {
             }
             if now - noticeAt >= Self.noticeInterval {
                 noticeAt = now
-                warn("waiting for '\(view.name)': \(self.progress(of: generation))")
+                report(.progress("waiting for '\(view.name)': \(self.progress(of: generation))"))
             }
             return nil
         }

@@ -63,7 +63,7 @@ struct Deployer: StatementComponent {
             return
         }
         do {
-            try self.server.views.wait(for: pending.id, of: view, cancellation: self.cancellation, warn: self.notify)
+            try self.server.views.wait(for: pending.id, of: view, cancellation: self.cancellation, report: self.relay)
         } catch {
             var error = error
             if isDependent, error.code == "not-ready" {
@@ -123,7 +123,7 @@ struct Deployer: StatementComponent {
             else { continue }
             do {
                 try self.server.views.refresh(capture, cancellation: self.cancellation) {
-                    if $0.hasPrefix("waiting") { self.notify($0) }
+                    if case .progress = $0 { self.relay($0) }
                 }
             } catch {
                 // Another statement may have dropped the capture's last view.

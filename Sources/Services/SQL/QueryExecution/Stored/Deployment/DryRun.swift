@@ -154,9 +154,9 @@ private struct NoViews: ViewProvider {
     func input(of view: StoredObject) -> ViewInput? { nil }
     func fault(of view: StoredObject) -> JobFault? { nil }
     func repair(of view: StoredObject) -> (reason: String, isRequired: Bool)? { nil }
-    func wait(for generation: String, of view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) {}
+    func wait(for generation: String, of view: StoredObject, cancellation: QueryCancellation, report: (ViewNotice) -> Void) {}
     func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) {}
-    func refresh(_ view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) {}
+    func refresh(_ view: StoredObject, cancellation: QueryCancellation, report: (ViewNotice) -> Void) {}
 
     func table(of view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) -> any Table {
         MemoryTable(view.name, view.definition.fields, [])
