@@ -18,7 +18,7 @@ class SubmissionMessages(WithCluster):
             notes = self.weir("submit", self.write(name, text), check=False).stderr
 
             self.assertIn("add -D kafka.brokers=127.0.0.1:1", notes)
-            self.assertNotIn("--dev-broker", notes)
+            self.assertNotIn("or --dev-broker", notes)
 
     def test_the_job_of_a_view_is_listed_with_the_name_of_the_view(self):
         path = self.write("rows.jsonl", '{"a": 1}\n')

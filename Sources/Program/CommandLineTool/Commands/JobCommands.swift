@@ -155,9 +155,7 @@ struct SubmitCommand: ToolCommand {
         let defaults = arguments.filter { $0.key.contains(".") }
         let missing = CheckedFile.check(file.source, defaults: defaults, parameters: arguments).diagnostics
             .filter { !known.contains($0) }
-        let text = DiagnosticReport(source: file.source, diagnostics: missing).text
-        // The advice of the connector also serves `weir run`, which is the only command with that option.
-        if !missing.isEmpty { console.note(text.replacing(" or --dev-broker", with: "")) }
+        if !missing.isEmpty { console.note(DiagnosticReport(source: file.source, diagnostics: missing).text) }
     }
 
     func perform(_ console: Console) -> CommandStatus {

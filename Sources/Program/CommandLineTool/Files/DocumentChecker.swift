@@ -1,7 +1,6 @@
 import ConnectorCatalog
 import ConnectorKit
 import FluentSyntax
-import HTTPCalls
 import LanguageTools
 import ProgramRuntime
 import QueryExecution
@@ -39,16 +38,12 @@ struct DocumentChecker: DocumentChecking {
     /// Returns the error of a statement, or a remark if only the editor lacks the data or parameters to check it.
     private static func diagnostic(_ failure: QueryFailure) -> Diagnostic? {
         guard let diagnostic = failure.diagnostic else { return nil }
-        let (offline, prefix) = (
-            OfflineConnectors.refusal.message, "the remaining statements were not checked, because"
-        )
-        let marks = [offline, TrialRun.writeRefusal ?? offline, "its columns are not declared"]
-        if marks.contains(where: { diagnostic.message.contains($0) }) {
-            return Self.unchecked(diagnostic, "\(prefix) \(offline)")
-        }
-        guard !failure.isRefusal || diagnostic.code == "unknown-parameter" else { return diagnostic }
-        return Self.unchecked(diagnostic, "\(prefix) of an error: \(diagnostic.message)")
+        guard !failure.isRefusal || Self.offlineCodes.contains(diagnostic.code) else { return diagnostic }
+        return Self.unchecked(diagnostic, "the remaining statements were not checked: \(diagnostic.message)")
     }
+
+    /// The errors that a run with parameters and with access to other systems may not have.
+    private static let offlineCodes = ["connector", "missing-option", "unknown-parameter"]
 
     private static func unchecked(_ diagnostic: Diagnostic, _ message: String) -> Diagnostic {
         Diagnostic(.warning, LanguageServerCore.uncheckedCode, message, at: diagnostic.range)

@@ -17,7 +17,7 @@ package enum TrialRun {
     package static var writeRefusal: String? {
         guard let text = unsafe getenv(self.variable) else { return nil }
         let option = unsafe String(cString: text)
-        guard option != self.isolated else { return "a test does not contact other systems" }
+        guard option != self.isolated else { return "a test or an editor does not contact other systems" }
         return "a run with \(option) does not change external systems; pass --allow-external-writes if this one is "
             + "meant for tests"
     }

@@ -24,7 +24,7 @@ struct KafkaConfiguration: Sendable {
         "brokers",
         defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
         predicate: "has no brokers specified",
-        help: "set :brokers \"host:port\", or run with -D kafka.brokers=host:port or --dev-broker"
+        help: "set :brokers \"host:port\", or run with -D kafka.brokers=host:port; only 'weir run' has --dev-broker"
     )
 
     /// The bootstrap brokers, as `host:port,host:port`.
