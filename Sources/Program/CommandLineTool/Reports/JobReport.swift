@@ -80,6 +80,7 @@ struct JobReport: Sendable {
             let cause = stream.status.lateCause.map { "; \($0)" } ?? ""
             lines.append(self.row("late", Self.counted(late, "record") + cause))
         }
+        if let step = stream.status.droppingOperator { lines.append(self.row("note", step)) }
         if let problem = stream.status.retractionProblem { lines.append(self.row("dropped", problem)) }
         if let count = stream.status.queryCounts[.expiredKeys], count > 0 {
             lines.append(self.row("expired", Self.counted(count, "key")))
