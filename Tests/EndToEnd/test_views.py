@@ -274,7 +274,7 @@ class LongViews(WithViews):
         creator.start(f"CREATE OR REPLACE MATERIALIZED VIEW waiting WITH (parallelism = 1) AS {ENDLESS}")
         while b"waiting for 'waiting'" not in creator.buffer:
             creator.fill(len(creator.buffer) + 1)
-        self.assertNotIn(b"C01000\0Mwaiting for", creator.buffer, "progress is not a warning")
+        self.assertIn(b"SNOTICE\0", creator.buffer, "progress is not a warning")
         creator.close()
         time.sleep(1)
         self.alive().kill()

@@ -21,6 +21,21 @@ import Testing
         #expect(series.points.map(\.timeLag) == [300])
     }
 
+    @Test func `a point has the totals at the end of its period`() {
+        var series = MetricSeries(job: "clicks")
+
+        for second in 0...Int64(10) {
+            var status = Self.status(at: second, rate: 0)
+            var counts = RecordCounts()
+            (status.outputRecords, counts.received) = (second / 4, second)
+            status.graph = [StreamVertex(name: "read", inputs: [], counts: counts)]
+            series.note(status)
+        }
+
+        #expect(series.points.map(\.outputRecords) == [2])
+        #expect(series.points.map(\.received) == [[10]])
+    }
+
     @Test func `the last hour is kept, and metrics that were not updated are recorded once`() {
         var series = MetricSeries(job: "clicks")
 

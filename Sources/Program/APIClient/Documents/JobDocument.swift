@@ -144,6 +144,7 @@ package struct JobDocument: Codable, Sendable {
 
         /// The sources and operators of each stream, with their inputs and record counts.
         package let graphs: [[StreamVertex]]?
+        package let sinks: [[SinkVertex]]?
 
         /// The running batch jobs.
         package let batches: [Batch]?
@@ -249,6 +250,7 @@ extension JobDocument.Progress {
         }
         self.warnings = streams.map(\.warnings)
         self.graphs = streams.map(\.graph)
+        self.sinks = streams.map(\.sinks)
         self.situation = report.situation
         self.streams = streams.map { StreamStatusDocument($0) }
         self.operators = streams.map(\.operators)

@@ -1,7 +1,7 @@
 // The metrics of the batch jobs of a running program.
 
 import { bytes, count, counted, duration, h, span } from "./elements.js";
-import { chart, diagnosis, metric, flow, graph, ranges, rate, route, subtasks, track } from "./metrics.js";
+import { diagnosis, metric, flow, graph, ranges, route, stageCharts, subtasks, throughput, track } from "./metrics.js";
 import { historyOf } from "./node.js";
 
 /** Returns the percentage of its input that a batch job has read. */
@@ -19,6 +19,7 @@ export function batchSections(job, page) {
       diagnosis(batch.diagnosis),
       metrics(batch, historyOf(job, batch).points, job),
       operators(batch.operators),
+      stageCharts(batch.operators.map(({ name, inputs }, index) => (inputs ? `Stage ${index + 1}` : name)), historyOf(job, batch).points),
       subtasks(batch.operators)));
 }
 
@@ -31,12 +32,8 @@ function metrics(batch, points, job) {
   return h("dl", { key: "metrics", class: "metrics" },
     metric("Input", `${percentRead(batch)} %`, `${size}, ${batch.finishedSplitCount} of ${counted(batch.splitCount, "split")}`,
       track(percentRead(batch))),
-    metric("Read", rate(batch.inputPerSecond),
-      `${bytes(batch.inputBytesPerSecond)}/s, ${counted(batch.inputRecords, "record")} in total`,
-      chart(points, "inputPerSecond", "records read per second")),
-    metric("Written", rate(batch.outputPerSecond),
-      [counted(batch.outputRecords, "result"), ...details].filter(Boolean).join(", "),
-      chart(points, "outputPerSecond", "results written per second")),
+    throughput("Read", batch, "input", points, `${bytes(batch.inputBytesPerSecond)}/s, ${counted(batch.inputRecords, "record")} in total`),
+    throughput("Written", batch, "output", points, [counted(batch.outputRecords, "result"), ...details].filter(Boolean).join(", ")),
     workers(job.workers ?? [], batch));
 }
 
@@ -70,7 +67,7 @@ function stageBox(stage, index, style, isLongest) {
   return h("li", { class: isLongest ? "operator busiest" : "operator", style, title: stage.name },
     h("h3", {}, `Stage ${index + 1}`, inputs ? h("small", {}, inputs) : null),
     // The end of a path identifies a table better than its start.
-    h("p", {}, stage.name.replace(/^scan \S+(\/[^/\s]+\/)/, "scan …$1")),
+    h("p", {}, stage.name.replace(/^(scan(?: and join)?) \S+(\/[^/\s]+\/)/, "$1 …$2")),
     h("p", {}, `${counted(stage.records, "row")} in, ${count(stage.outputRecords)} out`),
     h("p", {}, `${duration(stage.busyMicroseconds / 1_000)}${spilled}`));
 }

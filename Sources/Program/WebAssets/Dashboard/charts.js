@@ -55,16 +55,16 @@ function bars(rows, x, y, group) {
   ];
 }
 
-/** Returns about five round numbers that enclose the values and zero. */
-function ticks(values) {
+/** Returns round numbers that enclose the values and zero, with at most about `steps` intervals between them. */
+export function ticks(values, steps = 5) {
   const [low, high] = [Math.min(0, ...values), Math.max(0, ...values)];
-  const rough = Math.max(high / 5 - low / 5 || 0.2, 1e-300);
+  const rough = Math.max(high / steps - low / steps || 1 / steps, 1e-300);
   const step = [1, 2, 5, 10, 20].map((factor) => factor * 10 ** Math.floor(Math.log10(rough))).find((size) => size >= rough);
   const first = Math.floor(low / step);
   return Array.from({ length: Math.max(2, Math.ceil(high / step) - first + 1) }, (_, index) => (first + index) * step);
 }
 
-function tickText(value) {
+export function tickText(value) {
   const isExtreme = value !== 0 && (Math.abs(value) >= 1e15 || Math.abs(value) < 1e-4);
   return value.toLocaleString("en", { notation: isExtreme ? "scientific" : "compact", maximumSignificantDigits: 3 });
 }

@@ -3,7 +3,7 @@
 import { batchSections, stageGraph } from "./batches.js";
 import { ago, badge, bytes, confirm, count, counted, duration, failure as failureText, h } from "./elements.js";
 import { nameOf, problemOf, stateBadge, stateOf, submitted } from "./lists.js";
-import { diagnosis } from "./metrics.js";
+import { diagnosis, subtasks } from "./metrics.js";
 import { Problem, request, hasEnded, known } from "./node.js";
 import { streamSections } from "./streams.js";
 import { edit } from "./submit.js";
@@ -11,6 +11,9 @@ import { traceTable } from "./trace.js";
 
 const PANEL_MILLISECONDS = 3_000;
 const SAVE_MILLISECONDS = 120_000;
+
+/** The number of a program's last batch jobs whose stages are drawn. */
+const STAGED_JOBS_LIMIT = 20;
 
 /** A page of output can be very short, so each load makes several requests, up to these line and request limits. */
 const LINES_PER_LOAD = 200;
@@ -201,8 +204,8 @@ function result(job) {
     failure ? failureText(failure) : null,
     problemOf(job) && warnings(job),
     jobs.length ? summaries(jobs) : null,
-    jobs.filter(({ stages }) => stages?.length).map(({ name, stages }) =>
-      [h("h3", { key: `title ${name}`, class: "stages-title" }, name), stageGraph(stages, `stages ${name}`)]),
+    jobs.filter(({ stages }) => stages?.length).slice(-STAGED_JOBS_LIMIT).map(({ name, stages }) =>
+      [h("h3", { key: `title ${name}`, class: "stages-title" }, name), stageGraph(stages, `stages ${name}`), subtasks(stages, name)]),
     lines.length ? h("pre", { key: "lines", class: "lines", tabindex: 0 }, lines.join("\n")) : null,
     canResume ? h("p", { key: "on" },
       "A checkpoint is available. To resume from it, run ", h("code", {}, `weir submit FILE --from ${job.id}`), ".") : null,

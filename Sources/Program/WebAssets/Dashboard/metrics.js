@@ -1,10 +1,19 @@
 // The components that streams and batch jobs share: metrics, charts, operators and subtasks.
 
+import { tickText, ticks } from "./charts.js";
 import { bytes, count, counted, h, span } from "./elements.js";
 
 const CHART_WIDTH = 240;
 const CHART_HEIGHT = 40;
 const CHART_MILLISECONDS = 60_000;
+
+/** The number of stages for which a node keeps a history. */
+const STAGE_CHARTS_LIMIT = 16;
+
+/** A rate is an average over at least this time. Below `SLOW_PER_SECOND`, the current rate covers up to five minutes. */
+const RATE_MILLISECONDS = 5_000;
+const SLOW_PER_SECOND = 10;
+const SLOW_RATE_MILLISECONDS = 300_000;
 
 /** A chart's line is interrupted if two samples are further apart than this. */
 const GAP_MILLISECONDS = 60_000;
@@ -44,30 +53,74 @@ export function route({ input, output }) {
     h("span", { class: "quiet" }, "reads "), input ?? "", h("span", { class: "quiet" }, " writes "), output ?? "");
 }
 
-export const rate = (value) => (value === null || value === undefined ? "–" : `${count(value)}/s`);
+/** `0.041/s`, `2.5/s`, `1.25 k/s`. */
+export function rate(value) {
+  if (value === null || value === undefined) return "–";
+  return `${value < SLOW_PER_SECOND ? Number(value.toPrecision(2)) : count(value)}/s`;
+}
 
 export function metric(name, value, detail, drawing) {
   return h("div", { key: name }, h("dt", {}, name), h("dd", { class: "value" }, value), h("dd", {}, detail),
     drawing ? h("dd", { class: "chart" }, drawing) : null);
 }
 
-/** Renders the history as a line chart that spans at least a minute, with a y axis that starts at 0. */
-export function chart(history, name, what) {
-  const now = history.at(-1)?.at ?? 0;
-  const points = history.filter((point) => point.at >= now - range * 60_000);
-  const time = Math.max(CHART_MILLISECONDS, now - (points[0]?.at ?? 0));
-  const peak = Math.max(1, ...points.map((point) => point[name] ?? 0));
+/**
+ * Returns the rates at which a running total has grown, each over at least `RATE_MILLISECONDS`.
+ *
+ * `reported` returns the whole number per second of a node that keeps no totals.
+ */
+export function rates(history, total, reported = () => null) {
+  let start = 0;
+  return history.map((point, index) => {
+    // A restart resets the total.
+    if (!(total(point) >= total(history[Math.max(0, index - 1)]))) start = index;
+    while (start < index && point.at - history[start + 1].at >= RATE_MILLISECONDS) start += 1;
+    const time = point.at - history[start].at;
+    return { at: point.at, value: time > 0 ? (1_000 * (total(point) - total(history[start]))) / time : reported(point) };
+  });
+}
+
+/** Renders the records that a job reads or writes per second; `side` is "input" or "output". */
+export function throughput(name, part, side, history, detail) {
+  const [total, reported] = ["Records", "PerSecond"].map((suffix) => (point) => point[side + suffix]);
+  // The node rounds down over a few seconds, which hides a slow or intermittent flow.
+  const first = history.find((point) => point.at >= part.writtenAt - SLOW_RATE_MILLISECONDS && total(point) <= total(part));
+  const isSlow = reported(part) < SLOW_PER_SECOND && first?.at <= part.writtenAt - RATE_MILLISECONDS;
+  const value = isSlow ? (1_000 * (total(part) - total(first))) / (part.writtenAt - first.at) : reported(part);
+  return metric(name, rate(value), detail, chart(rates(history, total, reported), `records ${name.toLowerCase()} per second`));
+}
+
+/** Renders a chart of the records that each of the named sources and stages receives. */
+export function stageCharts(names, history) {
+  if (!names.length) return null;
+  return h("details", { key: "stage charts", class: "stage-charts", open: true },
+    h("summary", {}, "Records received per second"),
+    h("dl", { class: "metrics" }, names.slice(0, STAGE_CHARTS_LIMIT).map((name, index) =>
+      h("div", { key: index }, h("dt", { title: name }, name), h("dd", { class: "chart" },
+        chart(rates(history, (point) => point.received?.[index]), `records that ${name} received per second`))))),
+    names.length > STAGE_CHARTS_LIMIT ? h("p", { class: "quiet" }, `Only the first ${STAGE_CHARTS_LIMIT} stages are shown.`) : null);
+}
+
+/** Renders values over time as a line chart that spans at least a minute, with a y axis that starts at 0. */
+export function chart(samples, what) {
+  const now = samples.at(-1)?.at ?? 0;
+  const points = samples.filter(({ at, value }) => at >= now - range * 60_000 && Number.isFinite(value));
+  const time = Math.max(CHART_MILLISECONDS, now - (points[0]?.at ?? now));
+  const marks = ticks(points.map(({ value }) => value), 2);
+  const down = (value) => 1 - value / marks.at(-1);
   const x = (point) => (CHART_WIDTH * (1 - (now - point.at) / time)).toFixed(1);
-  const y = (point) => ((CHART_HEIGHT - 2) * (1 - (point[name] ?? 0) / peak) + 1).toFixed(1);
+  const y = (point) => (CHART_HEIGHT * down(point.value)).toFixed(1);
   const runs = segments(points).filter((run) => run.length > 1);
   const line = (run) => `M${run.map((point) => `${x(point)} ${y(point)}`).join("L")}`;
   const area = (run) => `${line(run)}V${CHART_HEIGHT}H${x(run[0])}Z`;
   const minutes = `${Math.round(time / 60_000)} min`;
   const viewBox = `0 0 ${CHART_WIDTH} ${CHART_HEIGHT}`;
   return [
-    h("svg", { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": `${what} in the last ${minutes}` },
-      h("path", { class: "area", d: runs.map(area).join("") }), h("path", { class: "line", d: runs.map(line).join("") })),
-    h("span", {}, `last ${minutes}, scale 0–${count(peak)}`),
+    h("div", { class: "plot" },
+      h("div", {}, marks.map((value) => h("div", { class: "tick", style: { top: `${100 * down(value)}%` } }, h("small", {}, tickText(value))))),
+      h("svg", { viewBox, preserveAspectRatio: "none", role: "img", "aria-label": `${what} in the last ${minutes}` },
+        h("path", { class: "area", d: runs.map(area).join("") }), h("path", { class: "line", d: runs.map(line).join("") }))),
+    h("div", { class: "range" }, h("small", {}, `${minutes} ago`), h("small", {}, "now")),
   ];
 }
 
@@ -175,23 +228,23 @@ export function graph(vertices, { key, label, size, box }) {
       h("ol", { "aria-label": label }, vertices.map((vertex, index) => box(vertex, index, style(cells[index]))))));
 }
 
-/** Renders the input of each subtask, which reveals key skew. */
-export function subtasks(operators) {
+/** Renders the input of each subtask, which reveals key skew. `ended` names the job if it is no longer busy. */
+export function subtasks(operators, ended = null) {
   const known = operators.filter((operator) => operator.subtasks?.length && operator.subtaskCount > 1);
   if (!known.length) return null;
-  return h("details", { key: "subtasks" },
+  return h("details", { key: `subtasks ${ended}` },
     h("summary", {}, "Subtasks"),
     h("div", { class: "scroller" }, h("table", { class: "subtasks" },
       h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Operator"), h("th", { scope: "col" }, "Subtask"),
         h("th", { scope: "col", class: "number" }, "Records"), h("th", { scope: "col", class: "share" }, "Share"),
-        h("th", { scope: "col", class: "number" }, "Bytes"), h("th", { scope: "col", class: "number" }, "Busy"))),
-      known.map((operator) => h("tbody", { key: operator.name }, operator.subtasks.map((subtask, index) =>
-        subtaskRow(operator, subtask, index)))))),
+        h("th", { scope: "col", class: "number" }, "Bytes"), ended ? null : h("th", { scope: "col", class: "number" }, "Busy"))),
+      known.map((operator, key) => h("tbody", { key }, operator.subtasks.map((subtask, index) =>
+        subtaskRow(operator, subtask, index, ended)))))),
     known.some((operator) => operator.subtaskCount > operator.subtasks.length)
       ? h("p", { key: "rest", class: "quiet" }, "Only the subtasks that received the most input are shown.") : null);
 }
 
-function subtaskRow(operator, subtask, index) {
+function subtaskRow(operator, subtask, index, ended) {
   const share = operator.records > 0 ? (100 * subtask.records) / operator.records : 0;
   return h("tr", { key: subtask.number },
     h("th", { scope: "row" }, index === 0 ? operator.name : ""),
@@ -200,5 +253,5 @@ function subtaskRow(operator, subtask, index) {
     h("td", { class: "share" }, h("span", { class: "bar" }, track(share),
       h("span", { class: "percent" }, `${Math.round(share)} %`))),
     h("td", { class: "number" }, bytes(subtask.bytes)),
-    h("td", { class: "number" }, `${subtask.busyPercent} %`));
+    ended ? null : h("td", { class: "number" }, `${subtask.busyPercent} %`));
 }

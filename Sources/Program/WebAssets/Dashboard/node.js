@@ -238,12 +238,14 @@ const histories = new Map();
 let nodeHistory = { id: null, requestedAt: 0, series: [] };
 
 function recordSamples(job) {
-  for (const part of [...(job.progress?.streams ?? []), ...(job.progress?.batches ?? [])]) {
+  const { streams = [], graphs = [], batches = [] } = job.progress ?? {};
+  for (const [index, part] of [...streams, ...batches].entries()) {
     const name = `${job.id} ${part.job}`;
-    const { writtenAt: at, inputPerSecond, outputPerSecond, lagRecords } = part;
+    const { writtenAt: at, inputPerSecond, outputPerSecond, inputRecords, outputRecords, lagRecords } = part;
+    const received = part.operators?.map(({ records }) => records) ?? graphs[index]?.map(({ counts }) => counts.received);
     // A job that has moved to another node uses a different clock, so points from the future are dropped.
     const points = (histories.get(name) ?? []).filter((point) => point.at < at && point.at >= at - OWN_MILLISECONDS);
-    points.push({ at, inputPerSecond, outputPerSecond, lagRecords });
+    points.push({ at, inputPerSecond, outputPerSecond, inputRecords, outputRecords, lagRecords, received });
     histories.delete(name);
     histories.set(name, points);
   }

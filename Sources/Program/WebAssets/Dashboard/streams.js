@@ -1,12 +1,12 @@
 // The metrics of the streams of a running job.
 
 import { bytes, count, counted, duration, h, span } from "./elements.js";
-import { busiestOf, chart, diagnosis, eventTime, metric, flow, graph, load, ranges, rate, route, subtasks } from "./metrics.js";
+import { busiestOf, chart, diagnosis, eventTime, metric, flow, graph, load, ranges, route, stageCharts, subtasks, throughput } from "./metrics.js";
 import { historyOf } from "./node.js";
 
 /** Renders a section for each stream of a job. `page` provides `render()`. */
 export function streamSections(job, page) {
-  const { streams = [], operators = [], diagnoses = [], graphs = [] } = job.progress ?? {};
+  const { streams = [], operators = [], diagnoses = [], graphs = [], sinks = [] } = job.progress ?? {};
   return streams.map((stream, index) => {
     const history = historyOf(job, stream);
     const known = operators[index] ?? [];
@@ -17,7 +17,9 @@ export function streamSections(job, page) {
       route(job.view ? { ...stream, output: `the view ${job.view}` } : stream),
       diagnosis(diagnoses[index] ?? []),
       metrics(stream, vertices, history.points, job),
-      vertices.length ? operatorGraph(vertices, known, stream.writtenAt) : known.length > 0 && flow(known, stream.writtenAt),
+      vertices.length ? operatorGraph(vertices, job.view ? [] : sinks[index] ?? [], known, stream.writtenAt)
+        : known.length > 0 && flow(known, stream.writtenAt),
+      stageCharts(vertices.map(({ name }) => name), history.points),
       subtasks(known),
       checkpoints(history.checkpoints));
   });
@@ -26,39 +28,42 @@ export function streamSections(job, page) {
 /** The size of a source or an operator in pixels. */
 const VERTEX = { width: 216, height: 146, columnGap: 44, rowGap: 12 };
 
-/** Renders the sources and operators. All sources run in the same subtasks, whose load is the first of `operators`. */
-function operatorGraph(vertices, operators, now) {
+/** Renders the sources, operators and sinks. All sources run in the same subtasks, whose load is the first of `operators`. */
+function operatorGraph(vertices, sinks, operators, now) {
   const sourceCount = vertices.filter(({ inputs }) => !inputs.length).length;
   const busiest = busiestOf(operators);
   const box = ({ name, inputs, counts }, index, style) => {
+    const origin = inputs.length ? `reads ${inputs.map((input) => vertices[input].name).join(", ")}` : null;
+    const title = origin ? `${name} ${origin}` : name;
+    // A narrow screen has no arrows.
+    const from = origin && h("p", { class: "from" }, origin);
+    if (!counts) return h("li", { class: "operator sink", style, title }, h("h3", {}, "sink"), from, h("p", { class: "target" }, name));
     const operator = operators[Math.max(0, index - sourceCount + 1)];
     const dropped = ["late", "rejected", "filtered", "unmatched", "expired"]
       .filter((kind) => counts[kind] > 0).map((kind) => `${count(counts[kind])} ${kind}`).join(", ");
-    const title = inputs.length ? `${name} reads ${inputs.map((input) => vertices[input].name).join(", ")}` : name;
     const isShared = !inputs.length && sourceCount > 1;
     return h("li", { class: operator && operator === busiest ? "operator busiest" : "operator", style, title },
       h("h3", {}, name),
+      from,
       h("p", {}, `${count(counts.received)} in, ${count(counts.emitted)} out`),
       h("p", { class: counts.late > 0 || counts.rejected > 0 ? "lost" : "", title: dropped }, dropped || "none dropped"),
       operator && (isShared ? [load(operator, now).slice(0, -1), h("p", {}, "load of all sources")] : load(operator, now)));
   };
-  return graph(vertices, { key: "graph", label: "Sources and operators", size: VERTEX, box });
+  return graph([...vertices, ...sinks], { key: "graph", label: "Sources, operators and sinks", size: VERTEX, box });
 }
 
 function metrics(stream, vertices, points, job) {
-  const { inputRecords, inputPerSecond, outputRecords, outputPerSecond, lagRecords, watermark, writtenAt } = stream;
+  const { inputRecords, outputRecords, lagRecords, watermark, writtenAt } = stream;
   const [late, rejected] = ["late", "rejected"].map((kind) => {
     const total = Math.max(stream[`${kind}Records`] ?? 0, vertices.reduce((sum, { counts }) => sum + counts[kind], 0));
     return total > 0 && `${count(total)} ${kind}`;
   });
   return h("dl", { key: "metrics", class: "metrics" },
-    metric("Read", rate(inputPerSecond), `${counted(inputRecords ?? 0, "record")} in this run`,
-      chart(points, "inputPerSecond", "records read per second")),
-    metric("Written", rate(outputPerSecond), `${counted(outputRecords ?? 0, job.view ? "change" : "result")} in this run`,
-      chart(points, "outputPerSecond", "results written per second")),
+    throughput("Read", stream, "input", points, `${counted(inputRecords ?? 0, "record")} in this run`),
+    throughput("Written", stream, "output", points, `${counted(outputRecords ?? 0, job.view ? "change" : "result")} in this run`),
     metric("Lag", lagRecords === null ? "unknown" : count(lagRecords),
       lagRecords === null ? "not reported by the source" : "unread records",
-      lagRecords === null ? null : chart(points, "lagRecords", "unread records")),
+      lagRecords === null ? null : chart(points.map(({ at, lagRecords: value }) => ({ at, value })), "unread records")),
     metric("Event time", watermark === null ? "none yet" : eventTime(watermark, writtenAt),
       [late, rejected].filter(Boolean).join(", ") || "no late or rejected records"),
     checkpointMetric(stream, job));

@@ -211,7 +211,7 @@ struct JobEnds: Sendable {
             counters: state == .finished ? (try? counters.values()) ?? [:] : [:],
             elapsed: elapsed
         )
-        if self.work.graph != nil {
+        if all.stages.count == self.work.stages.count {
             summary.operators = BatchMeter().operators(all, of: self.work.stages, isGraph: true)
         }
         summary.isOutage = failure?.isOutage == true

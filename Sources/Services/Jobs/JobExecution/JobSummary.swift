@@ -53,7 +53,7 @@ package struct JobSummary: Sendable {
     package let counters: [String: Int64]
     package let elapsed: Duration
 
-    /// The final status of each stage of a graph job, or an empty list for other jobs.
+    /// The final status of each stage of a batch job.
     package var operators: [OperatorStatus] = []
 
     /// Whether the job failed because an external system is unavailable.

@@ -14,6 +14,13 @@ package struct MetricSeries: Hashable, Sendable, Codable {
 
         /// The event-time lag in milliseconds at the end of the period.
         package var timeLag: Int64?
+
+        /// The running totals, from which a client can compute rates below one record per second.
+        package var inputRecords: Int64?
+        package var outputRecords: Int64?
+
+        /// The running total of the records that each source or stage has received.
+        package var received: [Int64]?
     }
 
     package struct Checkpoint: Hashable, Sendable, Codable {
@@ -43,6 +50,9 @@ package struct MetricSeries: Hashable, Sendable, Codable {
     private static let pointsLimit = 360
     private static let checkpointsLimit = 20
 
+    /// The maximum number of sources and stages whose totals are kept.
+    private static let stageLimit = 16
+
     /// The maximum number of samples per period.
     ///
     /// Further samples are left out of the average.
@@ -62,7 +72,10 @@ package struct MetricSeries: Hashable, Sendable, Codable {
                 inputPerSecond: status.inputPerSecond ?? 0,
                 outputPerSecond: status.outputPerSecond ?? 0,
                 lagRecords: status.lagRecords,
-                timeLag: status.watermark.map { now - $0 }
+                timeLag: status.watermark.map { now - $0 },
+                inputRecords: status.inputRecords,
+                outputRecords: status.outputRecords,
+                received: status.graph.prefix(Self.stageLimit).map(\.counts.received)
             )
         )
         guard let number = status.checkpoint, let age = status.checkpointAge, number != self.checkpoints.last?.number
@@ -80,7 +93,14 @@ package struct MetricSeries: Hashable, Sendable, Codable {
 
     package mutating func note(_ status: BatchStatus) {
         self.note(
-            Point(at: status.writtenAt, inputPerSecond: status.inputPerSecond, outputPerSecond: status.outputPerSecond)
+            Point(
+                at: status.writtenAt,
+                inputPerSecond: status.inputPerSecond,
+                outputPerSecond: status.outputPerSecond,
+                inputRecords: status.inputRecords,
+                outputRecords: status.outputRecords,
+                received: status.operators.prefix(Self.stageLimit).map(\.records)
+            )
         )
     }
 

@@ -31,6 +31,27 @@ package struct RecordCounts: Hashable, Sendable, Codable {
     }
 }
 
+/// A sink in the graph of a stream.
+package struct SinkVertex: Hashable, Sendable, Codable {
+    package let name: String
+
+    /// The indices of the sources and operators whose output the sink receives.
+    package let inputs: [Int]
+
+    /// The text form, which consists of the inputs and the name.
+    var text: String { self.inputs.map { "\($0)" }.joined(separator: ",") + " " + self.name }
+
+    init(name: String, inputs: [Int]) { (self.name, self.inputs) = (name, inputs) }
+
+    /// Parses the text form of a sink that follows `vertexCount` vertices, or returns nil if it is malformed.
+    init?(parsing text: String, vertexCount: Int) {
+        let parts = text.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.count == 2 else { return nil }
+        let inputs = parts[0].split(separator: ",").compactMap { Int($0) }.filter { (0..<vertexCount).contains($0) }
+        self.init(name: String(parts[1]), inputs: inputs)
+    }
+}
+
 /// A source or an operator in the graph of a stream, with its record counts across all restarts.
 package struct StreamVertex: Hashable, Sendable, Codable {
     package let name: String

@@ -94,7 +94,7 @@ package struct StreamReports: Sendable {
         (status.input, status.output, status.freshness) = (last.input, last.output, last.freshness)
         (status.inputRecords, status.outputRecords, status.lateRecords, status.rejectedRecords) = (0, 0, 0, 0)
         (status.inputPerSecond, status.outputPerSecond) = (0, 0)
-        (status.graph, status.lateCause) = (last.graph, last.lateCause)
+        (status.graph, status.sinks, status.lateCause) = (last.graph, last.sinks, last.lateCause)
         status.warnings = last.warnings.filter(\.isPermanent)
         status.restoredCheckpoint = last.checkpoint ?? last.restoredCheckpoint
         status.checkpointAge = last.checkpointAt.map { max(0, now - $0) }

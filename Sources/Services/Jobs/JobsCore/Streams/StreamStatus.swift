@@ -125,6 +125,7 @@ package struct StreamStatus: Hashable, Sendable {
 
     /// The sources followed by the operators, or an empty array if an earlier release runs the stream.
     package var graph: [StreamVertex] = []
+    package var sinks: [SinkVertex] = []
 
     package init() {}
 
@@ -235,6 +236,7 @@ package struct StreamStatus: Hashable, Sendable {
         }
         lines += self.warnings.map { "health \(Self.line($0.line))" }
         lines += self.graph.map { "vertex \(Self.line($0.text))" }
+        lines += self.sinks.map { "sink \(Self.line($0.text))" }
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -262,6 +264,8 @@ package struct StreamStatus: Hashable, Sendable {
             case "health": if let warning = HealthWarning(parsing: value) { self.warnings.append(warning) }
             case "vertex":
                 if let vertex = StreamVertex(parsing: value, at: self.graph.count) { self.graph.append(vertex) }
+            case "sink":
+                if let sink = SinkVertex(parsing: value, vertexCount: self.graph.count) { self.sinks.append(sink) }
             default:
                 if let (_, path) = texts.first(where: { $0.name == name }) { self[keyPath: path] = value }
                 if let (_, path) = numbers.first(where: { $0.name == name }) { self[keyPath: path] = Int64(value) }

@@ -261,7 +261,8 @@ extension QueryStage {
     var wholeInputs: [Edge] { self.broadcastInputs + (self.scan?.keyFilters.map(\.edge) ?? []) }
 
     fileprivate var title: String {
-        let label = self.scan.map { "scan \($0.table.summary)" } ?? self.labels.first ?? "query"
+        let action = self.operators.contains { if case .probe = $0 { true } else { false } } ? "scan and join" : "scan"
+        let label = self.scan.map { "\(action) \($0.table.summary)" } ?? self.labels.first ?? "query"
         return label.count > Self.titleLimit ? label.prefix(Self.titleLimit - 1) + "…" : label
     }
 }

@@ -64,14 +64,29 @@ package struct StreamTotals {
     package var vertices: [StreamVertex] {
         let sourceCount = self.graph.sources.count
         return (self.graph.sources.map(\.name) + self.graph.stages.map(\.name)).enumerated().map { index, name in
-            let inputs = self.graph.inputs(of: .stage(index - sourceCount)).map { edge in
-                switch self.graph.edges[edge].producer {
-                case .source(let source): source
-                case .stage(let stage): sourceCount + stage
-                }
-            }
-            return StreamVertex(name: name, inputs: Set(inputs).sorted(), counts: self.totals[index].records)
+            let inputs = self.producers(of: .stage(index - sourceCount))
+            return StreamVertex(name: name, inputs: inputs, counts: self.totals[index].records)
         }
+    }
+
+    /// Returns the sinks to which edges lead, given the names of the main output and of the side outputs.
+    package func sinks(main: String, sides: [String]) -> [SinkVertex] {
+        var sinks = [SinkVertex(name: main, inputs: self.producers(of: .sink(side: nil)))]
+        for (side, name) in sides.enumerated() {
+            sinks.append(SinkVertex(name: name, inputs: self.producers(of: .sink(side: side))))
+        }
+        return sinks.filter { !$0.inputs.isEmpty }
+    }
+
+    /// Returns the indices of the vertices whose output a consumer receives.
+    private func producers(of consumer: StreamGraph.Consumer) -> [Int] {
+        let indices = self.graph.inputs(of: consumer).map { edge -> Int in
+            switch self.graph.edges[edge].producer {
+            case .source(let source): source
+            case .stage(let stage): self.graph.sources.count + stage
+            }
+        }
+        return Set(indices).sorted()
     }
 
     // MARK: Checkpoints

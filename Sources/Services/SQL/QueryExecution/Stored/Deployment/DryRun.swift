@@ -154,7 +154,12 @@ private struct NoViews: ViewProvider {
     func input(of view: StoredObject) -> ViewInput? { nil }
     func fault(of view: StoredObject) -> JobFault? { nil }
     func repair(of view: StoredObject) -> (reason: String, isRequired: Bool)? { nil }
-    func wait(for generation: String, of view: StoredObject, cancellation: QueryCancellation, report: (ViewNotice) -> Void) {}
+    func wait(
+        for generation: String,
+        of view: StoredObject,
+        cancellation: QueryCancellation,
+        report: (ViewNotice) -> Void
+    ) {}
     func waitForRestart(of view: StoredObject, cancellation: QueryCancellation) {}
     func refresh(_ view: StoredObject, cancellation: QueryCancellation, report: (ViewNotice) -> Void) {}
 
