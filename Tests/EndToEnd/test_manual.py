@@ -1,4 +1,4 @@
-"""The examples of docs/start.md, docs/concepts and docs/guides print what the pages show.
+"""The examples of README.md, docs/start.md, docs/concepts and docs/guides print what the pages show.
 
 Each page runs in its own shell and empty directory. Its blocks have these meanings, and any other block fails the test:
 
@@ -23,7 +23,7 @@ from limits import WAIT_SECONDS
 from serving import eventually
 
 DOCS = ROOT / "docs"
-PAGES = [DOCS / "start.md", *sorted(DOCS.glob("concepts/*.md")), *sorted(DOCS.glob("guides/*.md"))]
+PAGES = [ROOT / "README.md", DOCS / "start.md", *sorted(DOCS.glob("concepts/*.md")), *sorted(DOCS.glob("guides/*.md"))]
 
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.M | re.S)
 COMMAND = re.compile(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", re.M)
@@ -126,7 +126,8 @@ class Page(unittest.TestCase):
 
 
 for each in PAGES:
-    setattr(Page, "test_" + re.sub(r"\W", "_", str(each.relative_to(DOCS).with_suffix(""))), lambda self, page=each: self.replay(page))
+    name = str(each.relative_to(ROOT).with_suffix("")).removeprefix("docs/").lower()
+    setattr(Page, "test_" + re.sub(r"\W", "_", name), lambda self, page=each: self.replay(page))
 
 
 class Comparison(unittest.TestCase):
