@@ -14,7 +14,8 @@ WINDOW = """(define-stream-processor pages :source (kafka-topic "clicks") :sink 
   :time :at :late (kafka-topic "late")
   (window (tumbling-window "1 min") (group-by :page (aggregate :n (count)))))"""
 COPY = """(define-stream-processor copy :source (kafka-topic "in") :sink (kafka-topic "out") (map (lambda (r) r)))"""
-CLICKS = """CREATE TABLE clicks (ts TIMESTAMP, page TEXT, WATERMARK FOR ts AS ts) WITH (connector = 'kafka', topic = 'c', brokers = 'b:1');"""
+CLICKS = """CREATE TABLE clicks (ts TIMESTAMP, page TEXT, WATERMARK FOR ts AS ts)
+  WITH (connector = 'kafka', topic = 'c', brokers = 'b:1');"""
 
 
 class WithProject(unittest.TestCase):
@@ -110,9 +111,11 @@ class StreamTests(WithProject):
         self.check(job, f"input in as messages > {message} / expect out as messages > {message}")
 
     def test_a_followed_csv_file_has_a_header(self):
-        job = COPY.replace('(kafka-topic "in")', '(distributed-files "in.csv" :format (csv :header true) :follow true) :time (lambda (r) 0)')
+        source = '(distributed-files "in.csv" :format (csv :header true) :follow true) :time (lambda (r) 0)'
+        job = COPY.replace('(kafka-topic "in")', source)
 
-        self.check(job, 'input in.csv > a,b > 1,2 / expect out > {"a": "1", "b": "2"} / input in.csv > 3,4 / expect out > {"a": "3", "b": "4"}')
+        self.check(job, 'input in.csv > a,b > 1,2 / expect out > {"a": "1", "b": "2"} / '
+                        'input in.csv > 3,4 / expect out > {"a": "3", "b": "4"}')
 
     def test_random_values_and_the_time_are_the_same_in_every_run(self):
         job = "SELECT random() AS r, uuid() AS u, now() AS t FROM range(2)"
@@ -170,7 +173,8 @@ class Failures(WithProject):
         for steps, message in [
             ("input in > 1", "checks nothing"), ("input inn > 1 / expect out", "no source named inn; its sources are: in"),
             ("expect outt", "no sink named outt"), ("expect out / input in > 1", "more records after its last expectation"),
-            ("input in > 1 > 1 / expect out > 1", "1 unexpected"), ("input in > 1 > 2 / expect out in order > 2 > 1", "order of out differs"),
+            ("input in > 1 > 1 / expect out > 1", "1 unexpected"),
+            ("input in > 1 > 2 / expect out in order > 2 > 1", "order of out differs"),
             ("fails with anything", "has not failed"), ("input in > { / fails with something else", "another error"),
             ("input in > { / succeeds", "the job has failed"),
             ('input in > [9007199254740993] / expect out > [9007199254740992]', "1 missing"),
