@@ -245,7 +245,7 @@ class TrialRuns(WithProject):
     def test_the_summary_names_a_step_that_dropped_all_records(self):
         (self.folder / "in.jsonl").write_text('{"n": 1}\n{"n": 2}\n')
         for least, count in [(5, 1), (2, 0)]:
-            (self.folder / "job.fl").write_text(f"""(define-stream-processor large :source (distributed-files "in.jsonl") :sink (stdout)
+            (self.folder / "job.fl").write_text(f"""(define-stream-processor large :source (distributed-files "in.jsonl") :time :n
               (filter (lambda (row) (>= (get row :n) {least}))))""")
 
             self.assertEqual(self.weir("run", "job.fl").count("the filter on line 2 dropped all 2 records"), count)

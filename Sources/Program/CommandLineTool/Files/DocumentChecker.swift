@@ -43,7 +43,7 @@ struct DocumentChecker: DocumentChecking {
     }
 
     /// The errors that a run with parameters and with access to other systems may not have.
-    private static let offlineCodes = ["connector", "missing-option", "unknown-parameter"]
+    private static let offlineCodes = ["connector", "missing-option", "postgres", "unknown-parameter"]
 
     private static func unchecked(_ diagnostic: Diagnostic, _ message: String) -> Diagnostic {
         Diagnostic(.warning, LanguageServerCore.uncheckedCode, message, at: diagnostic.range)

@@ -33,10 +33,10 @@ function operatorGraph(vertices, sinks, operators, now) {
   const sourceCount = vertices.filter(({ inputs }) => !inputs.length).length;
   const busiest = busiestOf(operators);
   const box = ({ name, inputs, counts }, index, style) => {
-    const origin = inputs.length ? `reads ${inputs.map((input) => vertices[input].name).join(", ")}` : null;
-    const title = origin ? `${name} ${origin}` : name;
+    const origin = inputs.map((input) => vertices[input].name).join(", ");
+    const title = origin ? `${name} reads ${origin}` : name;
     // A narrow screen has no arrows.
-    const from = origin && h("p", { class: "from" }, origin);
+    const from = origin ? h("p", { class: "from" }, `from ${origin}`) : null;
     if (!counts) return h("li", { class: "operator sink", style, title }, h("h3", {}, "sink"), from, h("p", { class: "target" }, name));
     const operator = operators[Math.max(0, index - sourceCount + 1)];
     const dropped = ["late", "rejected", "filtered", "unmatched", "expired"]
