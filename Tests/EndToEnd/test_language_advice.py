@@ -34,7 +34,6 @@ class Advice(harness.WithDirectory):
             [
                 ("(println (frequences [1]))", "did you mean frequencies?", "frequences", "frequencies", "{1 1}"),
                 ("(println (avg [1 3]))", "use mean", "avg", "mean", "2"),
-                ("(assert true) (println 1)", '(unless condition (throw "message"))', "assert true", 'unless true (throw "no")', "1"),
                 ("(defn f [a] a) (println (f 1))", "use (define (name a b) body…)", "defn f [a]", "define (f a)", "1"),
                 ("(println (let* ((a 1) (b a)) b))", "use let", "let*", "let", "1"),
                 ("(println (let ((f (fn (n) (if (= n 0) 7 (f 0))))) (f 1)))", "use letrec", "let ", "letrec ", "7"),

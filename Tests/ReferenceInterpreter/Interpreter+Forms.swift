@@ -102,6 +102,9 @@ extension Interpreter {
         if let name = head.symbol, scope[name] == nil, let form = SpecialForm(rawValue: name) {
             return try self.evaluate(form, node, elements.dropFirst(), in: scope, tail: tail)
         }
+        if head.symbol == "assert", scope["assert"] == nil, !self.isGlobal("assert") {
+            return try self.evaluateAssertion(node, Array(elements.dropFirst()), in: scope)
+        }
         let function = try self.evaluate(head, in: scope)
         if case .builtin(.forEachCall) = function, elements.count > 1, case .vector = elements[1].kind {
             _ = try self.evaluateFor(node, Array(elements.dropFirst()), in: scope)
