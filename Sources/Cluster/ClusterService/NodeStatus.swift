@@ -92,6 +92,9 @@ package struct NodeStatus: Codable, Hashable, Sendable {
 extension ClusterNode {
     package var status: NodeStatus {
         let metadata = self.hosts[Self.metadataGroup]?.replica
+        // The other groups follow the metadata group, and only their leaders know how far they have come.
+        let followers = self.sortedHosts.filter(\.isLeader).map(\.replica)
+        let electorates: [[ReplicaID]] = ([metadata] + followers).compactMap { $0?.settledVoters }
         let nodes = self.directory.sortedNodes.filter { $0.status != .left }.map { node in
             NodeStatus.Node(
                 id: node.id.node,
@@ -100,7 +103,7 @@ extension ClusterNode {
                 status: "\(node.status)",
                 reachable: !self.unreachable.contains(node.id),
                 answers: !self.unreachable.contains(node.id),
-                votes: metadata?.membership.isVoter(node.id) ?? false,
+                votes: metadata != nil && electorates.allSatisfy { $0.contains(node.id) },
                 leads: metadata?.leader == node.id,
                 works: node.roles.contains(.worker),
                 labels: node.labels.given.isEmpty ? nil : node.labels.given.texts
@@ -122,5 +125,14 @@ extension ClusterNode {
         status.problem = self.directoryProblem ?? self.startupProblem
         if let failure = self.failure, self.now < failure.end { status.problem = failure.reason }
         return status
+    }
+}
+
+extension RaftReplica {
+    /// The voters that count if the leader fails now, which excludes those whose promotion is still in progress.
+    fileprivate var settledVoters: [ReplicaID] {
+        // A follower's own configuration has evidently been replicated.
+        let membership: Membership = self.leader == self.id ? self.membership(at: self.commitIndex) : self.membership
+        return membership.isJoint ? membership.outgoingVoters : membership.voters
     }
 }
