@@ -191,7 +191,8 @@ class Failures(WithProject):
 
     def test_a_malformed_file_is_refused_with_its_position(self):
         for steps in ["inptu in", "input in as messages > {}", "advance clock by soon", "advance watermark to 2026-02-30", 'input "in',
-                      "end input / input in", "input in from missing", "succeeds > 1", "input in / advance clock to 5", "param =1"]:
+                      "end input / input in", "input in from missing", "succeeds > 1", "input in / advance clock to 5", "param =1",
+                      "advance watermark to 2 / advance watermark to 1"]:
             with self.subTest(steps):
                 self.assertRegex(self.check(COPY, steps, code=2), r"job.test:[23]:1: error")
 

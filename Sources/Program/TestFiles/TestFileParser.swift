@@ -30,6 +30,7 @@ package struct TestFileParser {
     private var tests: [JobTest] = []
     private var names: Set<String> = []
     private var clock = JobTest.defaultStartTime
+    private var watermark: Int64 = .min
     private var hasEnded = false
 
     /// The list of the last step, while rows can still be added to it.
@@ -127,7 +128,7 @@ package struct TestFileParser {
             }
             self.tests.append(self.defaults)
             (self.current.name, self.current.range) = (rest, self.range)
-            (self.clock, self.hasEnded) = (JobTest.defaultStartTime, false)
+            (self.clock, self.watermark, self.hasEnded) = (JobTest.defaultStartTime, .min, false)
         default:
             guard !self.tests.isEmpty else { throw self.error("this step is outside a test", help: "add: test NAME") }
             try self.readTestStep(rest, next: next)
@@ -187,7 +188,12 @@ package struct TestFileParser {
         let time: Int64
         switch subject {
         case "watermark to":
-            return self.current.steps.append(TestStep(kind: .watermark(try self.time(text)), range: self.range))
+            time = try self.time(text)
+            guard time >= self.watermark else {
+                throw self.error("the watermark cannot go back", help: "write a later time, or remove this step")
+            }
+            self.watermark = time
+            return self.current.steps.append(TestStep(kind: .watermark(time), range: self.range))
         case "clock to": time = try self.time(text)
         case "clock by":
             guard let span = DurationText.milliseconds(text), (0...Self.timeLimit - self.clock).contains(span) else {
