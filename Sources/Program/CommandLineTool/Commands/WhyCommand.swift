@@ -42,7 +42,8 @@ struct WhyCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         if ServerOptions.isJob(self.place) { return self.askCluster(self.place, console) }
-        if (try? LocalDisk().list(self.place))?.isEmpty != false {
+        // A project's folder often has the name of its program.
+        if (try? LocalDisk().list(self.place))?.isEmpty != false || (try? self.statuses())?.isEmpty == true {
             if self.showServices({ $0.jobs(running: self.place) }, console) { return .done }
             if let job = self.findJob() { return self.askCluster(job, console) }
         }
