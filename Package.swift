@@ -337,7 +337,7 @@ let services: [Target] = [
         "Services/Jobs/JobsCore",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ClusterCore", "Counters", "Encodings",
-            "SimulationSwitch",
+            "Pieces", "SimulationSwitch",
         ]
     ),
     target(
@@ -358,7 +358,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
             "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
-            "MemoryShare", "EventLoops", "Locks", "SimulationSwitch",
+            "MemoryShare", "EventLoops", "Locks", "Pieces", "SimulationSwitch",
         ] + nio
     ),
     target(
@@ -367,7 +367,7 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
-            "ObjectStorage", "WireFormat", "Locks", "SimulationSwitch",
+            "ObjectStorage", "WireFormat", "Locks", "Pieces", "SimulationSwitch",
         ]
     ),
     target(
@@ -383,7 +383,7 @@ let services: [Target] = [
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
             "StreamQuery", "TableKit", "Units",
-            "ObjectStorage", "Locks", "SimulationSwitch",
+            "ObjectStorage", "Locks", "Pieces", "SimulationSwitch",
         ]
     ),
     target(
@@ -393,7 +393,7 @@ let services: [Target] = [
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
             "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
-            "CatalogCore", "WireFormat", "Locks",
+            "CatalogCore", "WireFormat", "Locks", "Pieces",
         ],
         isCold: true
     ),
@@ -458,7 +458,8 @@ let runtime: [Target] = [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
-            "QueryExecution", "StreamingSQL", "Locks", "SimulationSwitch",
+            "QueryExecution", "StreamingSQL", "Locks", "SimulationSwitch", "WorkerService",
+            "Pieces",
         ],
         isCold: true
     ),
@@ -687,7 +688,7 @@ let testTargets: [Target] = [
     ),
     tests("RegularExpressionsTests", ["RegularExpressions"]),
     tests("JobPlanTests", ["JobPlan", "FluentSyntax", "CoreTypes", "WireFormat"]),
-    tests("JobsCoreTests", ["JobsCore", "JobPlan", "ClusterCore", "CoreTypes", "WireFormat", "SeedKit"]),
+    tests("JobsCoreTests", ["JobsCore", "JobPlan", "ClusterCore", "CoreTypes", "WireFormat", "SeedKit", "Pieces"]),
     tests("FluentSyntaxTests", ["FluentSyntax", "CoreTypes", "SeedKit"], resources: ["Fixtures"]),
     tests(
         "CommandLineToolTests",

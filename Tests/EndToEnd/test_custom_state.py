@@ -3,6 +3,7 @@ import collections
 import json
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import tarfile
@@ -218,17 +219,17 @@ class Aggregates(WithFolder):
 
         self.assertEqual((row["total"], row["pane"]), (499 * 500, 0))
 
-    def test_the_state_stays_small_and_a_changed_aggregate_is_refused(self):
+    def test_the_state_stays_small_and_a_changed_aggregate_is_null(self):
         append(self.folder, [{"k": 1, "v": v} for v in range(20_000)])
         text = processor(window('(session-window "1 h")'))
         self.assertEqual(self.results(text, *PAUSE), [])
         self.assertLess(sum(path.stat().st_size for path in self.folder.glob("state/**/*") if path.is_file()), 40_000)
 
-        for old, new in [("(* v v)", "(* v v v)"), (":sum 0", ":sum 1"), ("(inc ", "(dec ")]:
-            self.assertIn("--allow-drop", self.error(text.replace(old, new), *PAUSE))
+        for number, (old, new) in enumerate([("(* v v)", "(* v v v)"), (":sum 0", ":sum 1"), ("(inc ", "(dec ")]):
+            copy = shutil.copytree(self.folder, self.directory / f"changed-{number}")
+            self.assertIsNone(json.loads(run(copy, text.replace(old, new), *PAUSE, "--drain").stdout)["squares"])
         changed = text.replace("[(get total :n) (get total :sum)]", "(get total :n)").replace(":squares", ":pane (pane) :squares")
         self.assertEqual([row["squares"] for row in self.results(changed, *PAUSE, "--drain", "--parallelism", 3)], [20_000])
-        self.assertEqual(self.results(text.replace(":sum 0", ":sum 1"), *PAUSE, "--allow-drop"), [])
 
     def test_a_total_can_be_a_large_set(self):
         append(self.folder, [{"k": 1, "v": number // 2} for number in range(80_000)])

@@ -199,24 +199,15 @@ import Testing
         expect(outcome.notes, contains: ["window 300000 every 60000", "window 60000 every 60000", "--allow-drop"])
     }
 
-    @Test(arguments: [
-        (":user", ":page", "by :user", "by :page"), ("(sum :spent)", "(sum :ts)", "sum of :spent", "sum of :ts"),
-    ])
-    func `a different key or aggregate field is an incompatible state change`(
-        old: String,
-        new: String,
-        wasText: String,
-        isText: String
-    ) throws {
+    @Test func `a different key is an incompatible state change`() throws {
         try self.stopEarly()
         let program = String(decoding: try self.folder.read("job.fl"), as: UTF8.self)
-        #expect(program.contains(old))
-        try self.folder.write(program.replacingOccurrences(of: old, with: new), to: "job.fl")
+        try self.folder.write(program.replacingOccurrences(of: ":user", with: ":page"), to: "job.fl")
 
         let outcome = try self.folder.run("--state", "state", "--resume")
 
         #expect(outcome.code == 1)
-        expect(outcome.notes, contains: [wasText, isText, "--allow-drop"])
+        expect(outcome.notes, contains: ["by :user", "by :page", "--allow-drop"])
     }
 
     @Test func `a stream falls back from a damaged checkpoint to the previous one and reports it`() throws {

@@ -1,9 +1,18 @@
 import JobsCore
+import Pieces
 import Testing
 
 struct StateComparisonTests {
-    private let stored = StateComparison.Side("shop", ["sum": "keys a", "count": "keys b"], parallelism: 2)
-    private let changed = StateComparison.Side("shop", ["sum": "keys a", "count": "keys c"], parallelism: 2)
+    private let stored = StateComparison.Side(
+        "shop",
+        StateSignatures(["sum": "keys a", "count": "keys b"]),
+        parallelism: 2
+    )
+    private let changed = StateComparison.Side(
+        "shop",
+        StateSignatures(["sum": "keys a", "count": "keys c"]),
+        parallelism: 2
+    )
 
     @Test(arguments: [false, true])
     func `a changed operator loses its state only with consent`(allowsDrop: Bool) {
@@ -20,7 +29,7 @@ struct StateComparisonTests {
     }
 
     @Test func `records in flight need their original parallelism`() {
-        var stored = StateComparison.Side("shop", [:], parallelism: 3)
+        var stored = StateComparison.Side("shop", StateSignatures([:]), parallelism: 3)
         stored.channelIDs = ["sum"]
         let comparison = StateComparison(7, stored, with: self.stored, allowsDrop: true)
 

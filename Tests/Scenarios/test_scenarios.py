@@ -60,6 +60,8 @@ class Streams(unittest.TestCase):
     test_windows_in_a_bucket_survive_a_power_failure = scenario("local sql window topic bucket 1", "cutPower")
     test_clock_timers_fire_once = scenario(f"{DIVIDED_COUNT} custom", "killWorkers", "rescale", "stopAndResume")
     test_a_custom_aggregate_survives_a_kill = scenario("local fl window topic topic 2 custom", "killWorkers", "rescale")
+    test_a_window_gains_and_loses_an_aggregate = scenario(
+        "job fl window topic topic 2", "replace", "killWorkers", "replace", logs="gains count of :id")
     test_a_blocked_partition_does_not_disturb_the_order = scenario(DIVIDED_COPY, "blockPartition")
     test_a_pause_of_the_manager_uses_no_restart = scenario("job fl count topic topic 1", "pauseNodes")
     test_a_stream_continues_across_an_upgrade = scenario("job sql copy topic topic 2", "killWorkers", "upgrade", "killWorkers")

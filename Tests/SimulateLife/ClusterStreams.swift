@@ -57,6 +57,7 @@ final class ClusterStreams: Pipeline {
         case .replace, .editSource, .editSink:
             guard !job.hasEnded else { return self.resume(program, from: job) }
             program.edit(kind == .replace ? .rescale : kind, self.life.feed, &random)
+            if kind == .replace, !self.world.plan.startsMixed { program.hasSecondCount.toggle() }
             self.isEditPending = self.isEdited
             self.submit(program, "--replace")
         case .rescale: self.cluster.weir(["rescale", job.id, "\(random.next(in: 1..<5))"])

@@ -14,6 +14,9 @@ final class StreamProgram {
     var sinkName = "o"
     var isExactlyOnce = true
     var workerCount: Int
+
+    /// Whether a window also has the count `m`, which each replacement adds or removes.
+    var hasSecondCount = false
     private var assumesMoved = false
     private let world: World
     private var decoded: [[UInt8]: Row] = [:]
@@ -50,6 +53,7 @@ final class StreamProgram {
         if error.contains("files.assume-moved"), self.world.reached.contains("event moveOutput") {
             self.assumesMoved = true
         }
+        if error.contains("with the earlier aggregates") { self.hasSecondCount.toggle() }
         if error.contains("run the earlier program") || error.contains("undo the change") { self.sinkName = "o" }
     }
 
@@ -76,6 +80,7 @@ final class StreamProgram {
     }
 
     private var lisp: String {
+        let second = self.hasSecondCount ? ":m (count :id)" : ""
         let body =
             switch self.operation {
             case .copy: "(filter (lambda (e) (get e :id)))"
@@ -93,7 +98,7 @@ final class StreamProgram {
                 """
             case .window where self.world.plan.isCustom:
                 """
-                (window (tumbling-window "\(Feed.windowSeconds) s") (group-by :k (aggregate :n (count)
+                (window (tumbling-window "\(Feed.windowSeconds) s") (group-by :k (aggregate \(second) :n (count)
                   :s (accumulate :initial 0 :add (lambda (total e) (+ total (get e :id))) :merge +))))
                 """
             case .count:
@@ -105,7 +110,10 @@ final class StreamProgram {
                       (emit new))))))
                 """
             case .window:
-                #"(window (tumbling-window "\#(Feed.windowSeconds) s") (group-by :k (aggregate :n (count) :s (sum :id))))"#
+                """
+                (window (tumbling-window "\(Feed.windowSeconds) s")
+                  (group-by :k (aggregate \(second) :n (count) :s (sum :id))))
+                """
             }
         let sink =
             self.sink == .bucket
@@ -128,9 +136,9 @@ final class StreamProgram {
             case .count: ("k TEXT PRIMARY KEY, n BIGINT, s BIGINT", "SELECT k, count(*), sum(id) FROM i GROUP BY k")
             case .window:
                 (
-                    #"k TEXT, "window-start" BIGINT, n BIGINT, s BIGINT"#,
+                    #"k TEXT, "window-start" BIGINT, n BIGINT, s BIGINT\#(self.hasSecondCount ? ", m BIGINT" : "")"#,
                     """
-                    SELECT k, epoch_ms(window_start), count(*), sum(id)
+                    SELECT k, epoch_ms(window_start), count(*), sum(id)\(self.hasSecondCount ? ", count(id)" : "")
                     FROM tumble(i, t, INTERVAL '\(Feed.windowSeconds)' SECOND) GROUP BY k, window_start, window_end
                     """
                 )
@@ -151,6 +159,8 @@ final class StreamProgram {
             """
     }
 
+    private struct SecondCount: Decodable { let m: Int64? }
+
     /// The committed rows in topics and in the bucket.
     var rows: [Row] {
         let objects =
@@ -167,6 +177,9 @@ final class StreamProgram {
         return (lines + messages).map { bytes in
             if let row = self.decoded[bytes] { return row }
             guard let row = bytes.decoded(as: Row.self) else { self.world.violate("the output is JSON", bytes.text) }
+            if let second = bytes.decoded(as: SecondCount.self)?.m, second != row.count {
+                self.world.violate("a new aggregate is null or complete", bytes.text)
+            }
             self.decoded[bytes] = row
             return row
         }

@@ -1,6 +1,6 @@
 import Engine
 
-/// Decodes the fuzzer's input as a value, as two keys to compare, and as an aggregate state.
+/// Decodes the fuzzer's input as a value, as two keys to compare, as an aggregate state and as a record filter.
 ///
 /// No input may cause a trap or use disproportionate memory. Accepted input must round-trip, and an accepted state must
 /// support computing results and merging.
@@ -12,7 +12,18 @@ public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     readState(input)
     let middle = count / 2
     compareKeys(input.slice(0, middle), input.slice(middle, count))
+    filterRecord(input)
     return 0
+}
+
+/// Applies the first line, as a condition, to the rest of the input in each form of a sampled record.
+private func filterRecord(_ bytes: Bytes) {
+    let parts: [ArraySlice<UInt8>] = bytes.array.split(separator: UInt8(ascii: "\n"), maxSplits: 1)
+    guard parts.count == 2,
+        let filter = try? RecordFilter(conditions: [String(decoding: parts[0], as: UTF8.self)], text: "")
+    else { return }
+    let records: [TappedRecord] = [.json, .text, .encoded].map { TappedRecord($0, Array(parts[1])) }
+    precondition(TappedRecord.examine(records, with: [filter]).count == records.count, "a sampled record is lost")
 }
 
 /// Checks that the comparison of two keys is antisymmetric.

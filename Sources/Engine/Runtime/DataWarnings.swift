@@ -50,6 +50,9 @@ package final class DataWarnings: Hashable, Sendable {
     /// The layouts of the job's sinks, which are exchanged between processes in the same way as warnings.
     package let layouts = SinkLayouts()
 
+    /// The profile of the job's functions, which its machines find here.
+    package let profile = FunctionProfile()
+
     package init() {}
 
     /// Sets the callback that receives the text of each warning.

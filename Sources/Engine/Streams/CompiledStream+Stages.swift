@@ -25,7 +25,7 @@ struct CompiledEdge: Sendable {
 
 /// The configuration of a window stage, and the function that is called for each window.
 struct CompiledWindow: Sendable {
-    let windows: StreamWindows
+    var windows: StreamWindows
     let call: WindowCall
     let template: RecordTemplate?
 

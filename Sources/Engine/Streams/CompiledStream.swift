@@ -102,6 +102,21 @@ package final class CompiledStream: Sendable {
         self.routing = Self.routing(parallelism)
     }
 
+    /// Creates a copy in which the windows with the given operator IDs store their gaps (``AggregateChange``).
+    package init(_ other: CompiledStream, withGapsIn ids: Set<String>) {
+        (self.plan, self.parallelism, self.program) = (other.plan, other.parallelism, other.program)
+        (self.graph, self.external, self.sources, self.edges) = (
+            other.graph, other.external, other.sources, other.edges
+        )
+        (self.limits, self.memoryBytes, self.tableBytes) = (other.limits, other.memoryBytes, other.tableBytes)
+        (self.order, self.routing) = (other.order, other.routing)
+        self.stages = zip(other.graph.stages, other.stages).map { stage, compiled in
+            guard var window = compiled.window, stage.operatorID.map(ids.contains) == true else { return compiled }
+            window.windows.layout = window.windows.layout.withGaps
+            return .window(window)
+        }
+    }
+
     private static func edges(
         of graph: StreamGraph,
         _ compiler: inout ProgramCompiler
@@ -185,19 +200,6 @@ package final class CompiledStream: Sendable {
     package var earlyMilliseconds: Int64? {
         (self.graph.windows.map(\.trigger.earlyMilliseconds) + [self.external?.tickMilliseconds]).compactMap(\.self)
             .min()
-    }
-
-    /// A description of each stateful operator's state.
-    ///
-    /// Two states are compatible if and only if their descriptions are equal.
-    package var operatorShapes: [String: String] {
-        var shapes: [String: String] = [:]
-        for (stage, compiled) in zip(self.graph.stages, self.stages) {
-            guard let id = stage.operatorID else { continue }
-            let window = compiled.window?.windows.shape(grouping: stage.window?.grouping ?? "")
-            shapes[id] = stage.keyed?.shape ?? stage.external?.shape ?? window
-        }
-        return shapes
     }
 
     var policy: RecordPolicy {
@@ -387,26 +389,6 @@ extension StreamFunctions {
         if case .json = source.decode.format, !source.usesRecordContext, let field = time?.fieldName {
             self.lineProgram = LineProgram(source.map.whole.closure.lambda, timeField: field)
         }
-    }
-}
-
-extension StreamWindows {
-    fileprivate func shape(grouping: String) -> String {
-        var parts = ["by \(grouping)"]
-        switch self.kind {
-        case .sliced where self.layout.span != nil: parts.append("global")
-        case .sliced(let grid): parts.append(grid.shape)
-        case .session(let gap): parts.append("session \(gap)")
-        case .count(let count, let slide): parts.append("count \(count) every \(slide)")
-        case .global: parts.append("global")
-        }
-        for column in self.layout.results {
-            let place = column.aggregate.column.map { " of value \($0)" } ?? ""
-            let accumulator = column.aggregate.accumulator.map { "accumulate #\(String($0.fingerprint, radix: 16))" }
-            let function = accumulator ?? "\(column.aggregate.function)"
-            parts.append("\(function)\(column.aggregate.input.map { " of \($0)" } ?? place)")
-        }
-        return parts.joined(separator: ", ")
     }
 }
 

@@ -15,7 +15,7 @@ package struct StreamWindows: Sendable {
     }
 
     package let kind: Kind
-    package let layout: WindowLayout
+    package internal(set) var layout: WindowLayout
 
     /// Whether the reduce function operates on aggregates, which are then pre-computed upstream.
     package let takesAggregates: Bool

@@ -158,6 +158,7 @@ package enum CommandLineProgram {
         (["delete", "rm", "drop"], "'weir cancel' stops a job, and 'weir data' removes maps, queues and actors"),
         (["scale", "modify"], "'weir rescale' changes the number of threads of a job's streams"),
         (["top", "watch"], "'weir jobs --watch' follows the jobs, and 'weir why' shows what limits one of them"),
+        (["peek", "consume", "sample", "head"], "'weir tail JOB' prints a sample of a running stream's records"),
         (["ui", "dashboard", "web"], "each node serves the dashboard, by default at http://127.0.0.1:8401"),
         (["query", "-c", "--command"], "'weir sql \"SELECT 1\"' runs SQL statements"),
         (["exec", "-e"], "'weir eval -e FORMS' evaluates FluentAI, and 'weir sql' runs SQL statements"),

@@ -57,8 +57,8 @@ struct RootCommand: ParsableCommand {
             CommandGroup(
                 name: "Monitoring",
                 subcommands: [
-                    JobsCommand.self, JobCommand.self, ResultsCommand.self, LogsCommand.self, ActorsCommand.self,
-                    ActorCommand.self, ServicesCommand.self,
+                    JobsCommand.self, JobCommand.self, TailCommand.self, ResultsCommand.self, LogsCommand.self,
+                    ActorsCommand.self, ActorCommand.self, ServicesCommand.self,
                 ]
             ),
             CommandGroup(

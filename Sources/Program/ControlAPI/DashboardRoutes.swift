@@ -27,6 +27,7 @@ struct DashboardRoutes {
             File(path: "/charts.js", type: Self.script, bytes: WebAsset.bytes(of: "charts.js")),
             File(path: "/sql.js", type: Self.script, bytes: WebAsset.bytes(of: "sql.js")),
             File(path: "/sql.css", type: "text/css; charset=utf-8", bytes: WebAsset.bytes(of: "sql.css")),
+            File(path: "/sample.js", type: Self.script, bytes: WebAsset.bytes(of: "sample.js")),
             File(path: "/streams.js", type: Self.script, bytes: WebAsset.bytes(of: "streams.js")),
             File(path: "/submit.js", type: Self.script, bytes: WebAsset.bytes(of: "submit.js")),
             File(path: "/trace.js", type: Self.script, bytes: WebAsset.bytes(of: "trace.js")),

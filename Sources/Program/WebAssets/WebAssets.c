@@ -53,6 +53,9 @@ static const unsigned char sql_js[] = {
 static const unsigned char sql_css[] = {
 #embed "Dashboard/sql.css"
 };
+static const unsigned char sample_js[] = {
+#embed "Dashboard/sample.js"
+};
 static const unsigned char streams_js[] = {
 #embed "Dashboard/streams.js"
 };
@@ -84,6 +87,7 @@ static const struct {
     {"services.js", services_js, sizeof services_js},
     {"sql.js", sql_js, sizeof sql_js},
     {"sql.css", sql_css, sizeof sql_css},
+    {"sample.js", sample_js, sizeof sample_js},
     {"streams.js", streams_js, sizeof streams_js},
     {"submit.js", submit_js, sizeof submit_js},
     {"trace.js", trace_js, sizeof trace_js},

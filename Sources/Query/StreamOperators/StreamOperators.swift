@@ -1,5 +1,6 @@
 package import Columns
 internal import Expressions
+internal import Pieces
 package import StreamQuery
 
 /// A factory for streaming query operators.
@@ -17,7 +18,8 @@ package enum StreamOperators {
     ) throws(QueryError) -> any StreamOperator {
         switch stage.operation {
         case .windowAggregate(let keys, _, let window, let calls):
-            let layout = WindowLayout(keys: keys, calls: calls, of: stage.inputTypes[0])
+            let hasGaps: Bool = context.aggregates.hasGaps
+            let layout = WindowLayout(keys: keys, calls: calls, of: stage.inputTypes[0], hasGaps: hasGaps)
             return try WindowAggregateOperator(layout, SliceGrid(window), types: stage.types, context)
         case .session(let keys, let time, let gap):
             return try SessionOperator(keys: keys, time: time, gap: gap, stage, context)

@@ -95,6 +95,10 @@ package struct StreamQuery: Sendable {
         /// A description of each step, with column names, for use in plans and status reports.
         package var labels: [String] = []
 
+        package var hasFilter: Bool {
+            self.steps.contains { if case .filter(let conditions, _) = $0 { !conditions.isEmpty } else { false } }
+        }
+
         package init(from producer: Producer) {
             self.producer = producer
         }
@@ -112,6 +116,8 @@ package struct StreamQuery: Sendable {
         package var inputTypes: [[SQLType]]
         /// The column types of the output.
         package var types: [SQLType]
+        /// The names of the output columns, or none if the stage has those of its table.
+        package var columnNames: [String] = []
         /// A signature that describes the layout and meaning of the stage's state.
         ///
         /// State is restored only from a stage with the same name and signature.
@@ -121,6 +127,11 @@ package struct StreamQuery: Sendable {
         package var fingerprint: UInt64?
         /// A hash of the aggregate calls, including the constants that `shape` and `fingerprint` omit.
         package var callsFingerprint: UInt64?
+        /// The parts of a window's `shape`, and a `fingerprint` that does not depend on its calls.
+        package var windowSignature: (frame: String, calls: [String], fingerprint: UInt64)?
+
+        /// Whether a later stage aggregates the rows of this one.
+        package var feedsAggregate: Bool = false
         /// A description of the operator, with column names, for plans and status.
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.

@@ -1,10 +1,10 @@
 internal import JobPlan
 internal import JobsCore
+internal import Pieces
 
 /// What a stream stores in its checkpoints, as far as its program shows.
 struct StreamOutline {
-    /// The layout of each operator's state, by the operator's ID.
-    let shapes: [String: String]
+    let signatures: StateSignatures
 
     /// What each source reads, by its name.
     let sources: [String: String]
@@ -39,7 +39,7 @@ package struct PlannedChange: Sendable {
             let sources = Set(new.sources.keys).union((old?.sources ?? [:]).keys).sorted().map {
                 Self.source("\(stream)/\($0)", from: old?.sources[$0], to: new.sources[$0])
             }
-            let ids = Set(new.shapes.keys).union((old?.shapes ?? [:]).keys).sorted()
+            let ids = Set(new.signatures.shapes.keys).union((old?.signatures.shapes ?? [:]).keys).sorted()
             return sources + ids.map { Self.state($0, of: stream, from: old, to: new) }
         }
     }
@@ -66,14 +66,21 @@ package struct PlannedChange: Sendable {
         to new: StreamOutline
     ) -> PlannedChange {
         let name = id.hasPrefix(stream + "/") ? id : "\(stream)/\(id)"
-        guard let old, let shape = old.shapes[id] else {
+        guard let old, let shape = old.signatures.shapes(convertedFor: new.signatures)[id] else {
             return PlannedChange("state", name, "starts empty", old == nil ? "" : "it reflects only later input")
         }
-        if let reason = StateChanges.text(from: [id: shape], to: new.shapes) {
+        if let reason = StateChanges.text(from: [id: shape], to: new.signatures.shapes) {
             return PlannedChange("state", name, "refused", reason)
         }
-        let isSame = [id, CodeFingerprint.owner(id)].allSatisfy { old.fingerprints[$0] == new.fingerprints[$0] }
+        let change = old.signatures.changes(to: new.signatures)[id]
+        let names: Set<String> = StateComparison.changedNames(
+            of: id,
+            from: old.fingerprints,
+            to: new.fingerprints,
+            hasOtherAggregates: change != nil
+        )
         let doubt = "the code that computes it has changed, so it mixes keys or values of both versions"
-        return PlannedChange("state", name, "kept", isSame ? "" : doubt)
+        let remarks: [String?] = [change.map { "it \($0.effect)" }, names.isEmpty ? nil : doubt]
+        return PlannedChange("state", name, "kept", remarks.compactMap(\.self).joined(separator: "; "))
     }
 }

@@ -1,3 +1,4 @@
+internal import Pieces
 internal import QueryExecution
 internal import ConnectorKit
 internal import Engine
@@ -7,6 +8,7 @@ internal import JobManagement
 internal import JobPlan
 package import JobsCore
 package import ProgramRuntime
+internal import WorkerService
 
 /// The reason why a program cannot resume from all of a job's checkpoints.
 package enum ReplacementObjection: Sendable, CustomStringConvertible {
@@ -69,7 +71,9 @@ extension RuntimeConfiguration {
             return self.checked(program).flatMap { try? self.outlines(of: $0, program, isWanted) } ?? [:]
         }
         let streams = self.findings(of: program, isWanted: isWanted).streams
-        return Dictionary(streams.map { ($0.name, StreamOutline(shapes: $0.shapes, sources: $0.sources)) }) { $1 }
+        return Dictionary(streams.map { ($0.name, StreamOutline(signatures: $0.signatures, sources: $0.sources)) }) {
+            $1
+        }
     }
 
     /// Compares the stored state of two jobs, at least one of which is a SQL job.
@@ -95,8 +99,10 @@ extension RuntimeConfiguration {
     ) -> ReplacementObjection? {
         for name in streams {
             guard let was = before[name], let now = after[name] else { continue }
-            if let changes = StateChanges.text(from: was.shapes, to: now.shapes) {
-                return .incompatible("the state of \(name) is incompatible with the new program: \(changes)")
+            let stored: [String: String] = was.signatures.shapes(convertedFor: now.signatures)
+            if let changes = StateChanges.text(from: stored, to: now.signatures.shapes) {
+                let hint: String = was.signatures.refusalHint(for: now.signatures)
+                return .incompatible("the state of \(name) is incompatible with the new program: \(changes)\(hint)")
             }
         }
         return nil
@@ -141,7 +147,7 @@ extension RuntimeConfiguration {
             }
             outlines[plan.definition.name] = stream.map {
                 StreamOutline(
-                    shapes: $0.operatorShapes,
+                    signatures: $0.signatures,
                     sources: Dictionary(sources) { $0 + $1 },
                     fingerprints: plan.fingerprints
                 )

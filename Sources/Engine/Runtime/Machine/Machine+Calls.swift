@@ -18,6 +18,7 @@ extension Machine where Host: ~Copyable {
         default:
             try self.applyValue(i, registers)
         }
+        unsafe self.show(self.next + 1)
     }
 
     /// Pops the current frame, and returns the address of the caller's next instruction.
@@ -27,6 +28,7 @@ extension Machine where Host: ~Copyable {
         let frame = unsafe self.frames[self.depth]
         unsafe self.base = frame.base
         unsafe self.extent = frame.extent
+        unsafe self.show(frame.returnAddress)
         return unsafe frame.returnAddress
     }
 

@@ -4,6 +4,7 @@ internal import FluentSyntax
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func performRarely(_ i: Instruction, _ registers: Registers) throws(Code) {
+        unsafe self.show(self.next)
         switch i.opcode {
         case .loadGlobal: registers[i.a] = try self.loadGlobal(i.wide)
         case .storeGlobal: try self.define(i.wide, as: registers[i.a])
@@ -118,6 +119,7 @@ extension Machine where Host: ~Copyable {
     @inline(__always)
     mutating func perform(_ i: Instruction, _ registers: Registers, _ pc: UnsafePointer<Instruction>) throws(Code) {
         unsafe self.next = pc
+        unsafe self.show(pc)
         if try self.workspace.performLocally(i, registers, self.constants, self.spareRegisters) { return }
         registers[i.a] = try self.performGenerally(i, registers)
     }

@@ -6,6 +6,8 @@ extension Machine where Host: ~Copyable {
     ///
     /// Errors are passed to the innermost `try`.
     mutating func runToEnd() throws(EvaluationError) -> Value {
+        unsafe self.show(self.next + 1)
+        defer { unsafe self.show(nil) }
         while true {
             do throws(Code) {
                 return try self.run()
@@ -254,6 +256,7 @@ extension Machine where Host: ~Copyable {
     /// exceeded.
     @inline(__always)
     private mutating func countRound(_ pc: UnsafePointer<Instruction>) throws(Code) {
+        unsafe self.show(pc)
         self.workspace.countUnchecked()
         if self.workspace.stepsLeft < 0 || self.workspace.arena.usedBytes > self.collectionThreshold {
             unsafe self.next = pc

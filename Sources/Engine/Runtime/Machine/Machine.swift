@@ -1,4 +1,5 @@
 package import FluentSyntax
+internal import Synchronization
 
 /// A virtual machine that runs the functions of a ``CompiledProgram``.
 ///
@@ -56,6 +57,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     ///
     /// It is updated only for instructions that can fail.
     var next: UnsafePointer<Instruction>
+    /// The object through which a ``FunctionProfile`` observes the machine, and the address of its position.
+    private let cursor: MachineCursor
+    private let position: UnsafeMutablePointer<Atomic<UInt>>
     var recoveries: [Recovery] = unsafe []
     var pendingErrors: [EvaluationError] = []
     /// The value of ``thrown`` for each pending error.
@@ -95,6 +99,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     package init(program: CompiledProgram, limits: MachineLimits = MachineLimits(), host: consuming Host) {
         self.program = program
         self.sourceMap = SourceMap(of: program)
+        let cursor: MachineCursor = limits.warnings?.profile.makeCursor(program) ?? MachineCursor(program)
+        self.cursor = cursor
+        unsafe self.position = cursor.position
         self.constants = unsafe Elements(start: program.constants, count: program.constantCount)
         let loops: NativeLoops? = limits.nativeCode.map { NativeLoops(program, $0) }
         self.nativeLoops = loops
@@ -121,12 +128,19 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     }
 
     deinit {
+        self.cursor.isInUse.store(false, ordering: .releasing)
         unsafe self.noPairs.pointee.keys.deallocate()
         unsafe self.noPairs.pointee.values.deallocate()
         unsafe self.noPairs.deallocate()
         unsafe self.stack.deallocate()
         unsafe self.frames.deallocate()
         unsafe self.globals.deallocate()
+    }
+
+    /// Tells the profiler that the instruction before `next` is running, or that none is.
+    @inline(__always)
+    func show(_ next: UnsafePointer<Instruction>?) {
+        unsafe self.position.pointee.store(UInt(bitPattern: next), ordering: .relaxed)
     }
 
     /// Frees all values of the previous record, and resets the limits for the next one.

@@ -1,5 +1,6 @@
 package import ConnectorKit
 package import Counters
+package import Pieces
 package import WireFormat
 
 /// An extension that implements the external sources, stages and edges of a stream, which the engine does not run
@@ -18,6 +19,8 @@ package protocol StreamExtension: Sendable {
     var repeatsTicks: Bool { get }
     /// The hint that is appended to the error message for a record that cannot be decoded.
     var skipAdvice: String { get }
+    /// The windows that can gain or lose an aggregate, by the names of their stages.
+    var aggregateShapes: [String: AggregateShape] { get }
 
     /// Returns the names of the fields that are read from a source's records, in the order of ``StepFlow/seenFields``.
     func expectedFields(of source: Int) -> [String]
@@ -38,8 +41,18 @@ package protocol StreamExtension: Sendable {
     /// Creates the decoder for one subtask of a source.
     ///
     /// The decoder sends its rows to `channel`.
-    func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource
-    func makeOperator(_ stage: Int, subtask: Int, outputs: ExternalOutputs) throws(EngineError) -> any ExternalOperator
+    func makeSource(
+        _ source: Int,
+        subtask: Int,
+        channel: ExternalChannel,
+        tap: RecordTap
+    ) throws(EngineError) -> any ExternalSource
+    func makeOperator(
+        _ stage: Int,
+        subtask: Int,
+        outputs: ExternalOutputs,
+        aggregates: RestoredAggregates
+    ) throws(EngineError) -> any ExternalOperator
 }
 
 extension StreamExtension {
@@ -106,6 +119,8 @@ package struct ExternalOutputs {
     package var records: EmittedRecords?
     /// The pending lines for the dead-letter sink.
     package var deadLetters: OutputBlock?
+    /// The tap to which the stage offers its rows.
+    package var tap = RecordTap()
 
     package init() {}
 }

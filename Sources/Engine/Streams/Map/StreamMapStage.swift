@@ -51,9 +51,12 @@ package struct StreamMapStage: ~Copyable {
     var examples = RejectedExamples()
     var probe: RecordProbe
 
+    /// The tap of a source's records, or nil if the stage follows another one.
+    package var tap: RecordTap?
+
     /// The pending lines for the dead-letter sink.
     package let deadLetters: OutputBlock?
-    private static let recordsPerStep = 64
+    static let recordsPerStep = 64
 
     /// The memory limit for pre-aggregated time slices that stay buffered because no window needs them yet.
     private static let heldBytesLimit = 256 << 20
@@ -160,6 +163,11 @@ package struct StreamMapStage: ~Copyable {
     ///
     /// - Returns: False when the block is exhausted.
     package mutating func step() throws(EngineError) -> Bool {
+        guard let tap = self.tap, tap.isWatched else { return try self.takeRecords() }
+        return try self.step(offeringTo: tap)
+    }
+
+    mutating func takeRecords() throws(EngineError) -> Bool {
         var left = Self.recordsPerStep
         if self.probe.isDue(pairs: self.metrics.pairs), try !self.examineRecords(&left) { return false }
         while left > 0 {

@@ -1,5 +1,6 @@
 internal import FluentSyntax
 internal import JobPlan
+internal import Pieces
 
 /// The per-key aggregates of a sliding window, maintained incrementally as slices enter and leave it.
 ///
@@ -12,12 +13,14 @@ internal import JobPlan
 /// | counter  | number of records                                                          |
 /// | number   | sum, low and high, number of values, number of tables with non-integer sum |
 /// | distinct | number of values, number of the key                                        |
+/// | gaps     | number of slice tables in which the key has a gap                          |
 @safe
 struct RollingWindow: ~Copyable {
     private enum Part {
         case counter(Int)
         case sum(Int)
         case distinct(Int, set: Int)
+        case gaps(Int)
         /// A state that is not maintained incrementally, and is instead merged from the slices when the window fires.
         case gathered
     }
@@ -73,6 +76,9 @@ struct RollingWindow: ~Copyable {
             case .distinct(let set):
                 parts.append(.distinct(offset, set: set))
                 offset += 2
+            case .gaps:
+                parts.append(.gaps(offset))
+                offset += 1
             case .number, .ordered, .chain, .ranked, .log, .sketch, .span:
                 parts.append(.gathered)
             }
@@ -82,7 +88,7 @@ struct RollingWindow: ~Copyable {
         self.gatheredColumns = zip(layout.columns, parts).compactMap { column, part in
             switch part {
             case .counter, .distinct: nil
-            case .sum, .gathered: column
+            case .sum, .gaps, .gathered: column
             }
         }
         self.wordCount = offset
@@ -193,6 +199,7 @@ struct RollingWindow: ~Copyable {
             case .sum(let offset): unsafe Self.add(from, to: words + offset, sign: sign)
             case .distinct(let offset, let set):
                 unsafe self.move(sets[set], from: from[2], to: words + offset, set: set)
+            case .gaps(let offset): if unsafe from[0] != 0 { unsafe words[offset] &+= UInt64(bitPattern: sign) }
             case .gathered: continue
             }
         }
@@ -252,11 +259,15 @@ struct RollingWindow: ~Copyable {
             switch part {
             case .counter(let offset), .distinct(let offset, _): numbers.append(.word(offset))
             case .sum(let offset) where column.aggregate.function == .sum: numbers.append(.rollingSum(offset))
+            case .gaps: continue
             case .sum, .gathered: return nil
             }
         }
         return numbers
     }
+
+    /// The offset of the word that is zero if a key has no gaps, or nil if no key can have any.
+    var gapOffset: Int? { if case .gaps(let offset)? = self.parts.last { offset } else { nil } }
 
     /// Returns the next key in the window, or nil at the end of the iteration.
     func next(_ cursor: inout TableCursor) -> KeyedRow? {
@@ -287,8 +298,17 @@ struct RollingWindow: ~Copyable {
     ) throws(EvaluationError) -> SliceBox? {
         let words = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
         var gathered: SliceBox?
+        var gaps: UInt64 = 0
+        if let offset = self.gapOffset, unsafe words[offset] != 0, let column = self.layout.gaps {
+            let box = gather()
+            (gathered, gaps) = (box, unsafe box.table.states(of: row.key, longKey: row.longKey)[column.offset])
+        }
         for (column, part) in zip(self.layout.columns, self.parts) {
             switch part {
+            case .gaps: continue
+            case _ where gaps != 0 && gaps & AggregateChange.gap(of: arguments.count) != 0:
+                arguments.append(.nil)
+                continue
             case .counter(let offset), .distinct(let offset, _):
                 arguments.append(unsafe Value(Int64(bitPattern: words[offset])))
                 continue

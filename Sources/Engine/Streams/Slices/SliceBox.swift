@@ -109,6 +109,7 @@ extension SliceTable {
         times: [Int64],
         to states: UnsafeMutableBufferPointer<UnsafeMutablePointer<UInt64>>
     ) {
+        if case .gaps = column.storage { return }
         if case .span = column.storage {
             for index in 0..<states.count {
                 let time = times[pairs[index]]

@@ -7,7 +7,7 @@ internal import WireFormat
 ///
 /// | state    | bytes                                                                                      |
 /// | -------- | ------------------------------------------------------------------------------------------ |
-/// | counter  | u64                                                                                        |
+/// | counter  | u64; gaps are the same                                                                     |
 /// | number   | u8 0: empty; 1: i64 integer, u64 number of values; 2: u32 length, an ``AggregateState``    |
 /// | ordered  | u8 0: empty; 1: i64 time, u32 length, encoded value                                        |
 /// | chain    | u32 number of values, each u32 length, encoded value; ranked states are the same           |
@@ -23,7 +23,7 @@ extension SliceTable {
         for index in columns.indices {
             let words = unsafe states + columns[index].offset
             switch columns[index].storage {
-            case .counter: unsafe buffer.append(littleEndian: words[0])
+            case .counter, .gaps: unsafe buffer.append(littleEndian: words[0])
             case .number: unsafe Self.encodeNumber(words, columns[index], into: &buffer)
             case .ordered:
                 guard let node = unsafe UnsafeRawPointer(bitPattern: UInt(words[1])) else {
@@ -226,6 +226,7 @@ extension SliceTable {
             let words = unsafe states + columns[index].offset
             switch columns[index].storage {
             case .counter: unsafe words[0] &+= try reader.number(UInt64.self)
+            case .gaps: unsafe words[0] |= try reader.number(UInt64.self)
             case .number: unsafe try self.mergeNumber(&reader, into: words, columns[index], &arena)
             case .ordered(let takesLast):
                 guard try reader.flag() else { continue }

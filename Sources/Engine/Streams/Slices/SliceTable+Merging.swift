@@ -66,6 +66,7 @@ extension SliceTable {
             let words = unsafe states + column.offset
             switch column.storage {
             case .counter: unsafe words[0] &+= theirs[0]
+            case .gaps: unsafe words[0] |= theirs[0]
             case .number: unsafe self.mergeNumber(theirs, into: words, column)
             case .ordered(let takesLast): unsafe self.mergeOrdered(theirs, into: words, takesLast: takesLast)
             case .chain:

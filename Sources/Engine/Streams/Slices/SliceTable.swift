@@ -153,6 +153,7 @@ struct SliceTable: ~Copyable {
             self.withEncoding(value, encoding) { table, bytes in
                 unsafe table.log(.value, bytes, in: words, accumulator: number)
             }
+        case .gaps: return
         case .span: unsafe Self.addSpan(from: time, to: time, to: words)
         case .distinct(let number):
             guard !Self.isSkipped(value, column) else { return }

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
+internal import Pieces
 internal import WireFormat
 
 /// The calling convention of a stream's reduce function.
@@ -30,6 +31,9 @@ struct WindowEmitter: ~Copyable {
     /// The fast writer that produces the records of a window in bulk.
     private var lines: RecordLines
 
+    /// The offset of the word that is zero in the rows that ``lines`` may write, or nil if it may write all rows.
+    private var gapOffset: Int?
+
     /// The pending lines for the dead-letter sink, or nil if there is no such sink.
     let deadLetters: OutputBlock?
 
@@ -56,8 +60,9 @@ struct WindowEmitter: ~Copyable {
     /// Prepares to write a window's records in bulk, reading each key's results from the given locations.
     ///
     /// - Returns: Whether ``writeLine(of:)`` can be used for this window.
-    mutating func beginLines(of window: FiredWindow, _ numbers: [WholeNumber]?) -> Bool {
+    mutating func beginLines(of window: FiredWindow, _ numbers: [WholeNumber]?, gapOffset: Int?) -> Bool {
         guard let numbers else { return false }
+        self.gapOffset = gapOffset
         return self.lines.begin(window, numbers)
     }
 
@@ -66,7 +71,9 @@ struct WindowEmitter: ~Copyable {
     /// - Returns: False, without writing anything, if the reduce function must be run instead.
     @inline(__always)
     mutating func writeLine(of row: KeyedRow) -> Bool {
-        guard unsafe self.lines.append(row.key, row.payload.assumingMemoryBound(to: UInt64.self)) else { return false }
+        let words = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
+        if let offset = self.gapOffset, unsafe words[offset] != 0 { return false }
+        guard unsafe self.lines.append(row.key, words) else { return false }
         self.firingCount += 1
         return true
     }
@@ -77,7 +84,9 @@ struct WindowEmitter: ~Copyable {
     mutating func reduce(_ row: KeyedRow, of table: borrowing SliceTable, in window: FiredWindow) throws(EngineError) {
         let key = try self.begin(row, in: window)
         let states = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
-        if let template = self.template, unsafe self.write(template, states, of: table) { return }
+        var gaps: UInt64 = 0
+        if let offset = self.layout.gaps?.offset { gaps = unsafe states[offset] }
+        if gaps == 0, let template = self.template, unsafe self.write(template, states, of: table) { return }
         let mark = self.mark
         do {
             switch self.call {
@@ -88,6 +97,10 @@ struct WindowEmitter: ~Copyable {
                 var arguments = [key]
                 arguments.reserveCapacity(self.layout.columns.count + 1)
                 for column in self.layout.results {
+                    guard gaps == 0 || gaps & AggregateChange.gap(of: arguments.count - 1) == 0 else {
+                        arguments.append(.nil)
+                        continue
+                    }
                     let value = try unsafe table.result(of: column, states, in: &self.machine.workspace.arena)
                     if value.has(.string) { self.machine.workspace.limits.warnings?.check(value, of: column) }
                     arguments.append(value)
@@ -226,7 +239,7 @@ extension SliceTable {
         case .number: return try unsafe Self.number(words, column, in: &arena)
         case .chain, .ranked: return try unsafe Self.list(words, column, in: &arena)
         case .log(let number): return try unsafe self.layout.accumulators[number].result(AccumulatorLog(words), &arena)
-        case .span: return .nil
+        case .gaps, .span: return .nil
         }
     }
 

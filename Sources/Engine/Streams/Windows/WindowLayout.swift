@@ -15,6 +15,7 @@ package import JobPlan
 /// | log      | address of an ``AccumulatorLog``, its size, its capacity | `accumulate`                    |
 /// | distinct | number of values, number of the key, newest value        | `count-distinct`                |
 /// | sketch   | address of the registers                                 | `count-distinct-approx`         |
+/// | gaps     | a bit for each aggregate that has missed records         | a window that gained aggregates |
 /// | span     | whether it is set, earliest time, latest time            | a global window                 |
 ///
 /// A state of all zeros is empty.
@@ -31,6 +32,7 @@ package struct WindowLayout: Sendable {
         /// An ``AccumulatorLog`` for the accumulator with the given index.
         case log(Int)
         case sketch
+        case gaps
         case span
     }
 
@@ -41,8 +43,11 @@ package struct WindowLayout: Sendable {
         let offset: Int
     }
 
-    /// The columns that are passed to the reduce function, followed by ``span``.
+    /// The columns that are passed to the reduce function, followed by ``gaps`` and ``span``.
     let columns: [Column]
+
+    /// The column of the aggregates whose results are null, or nil unless the window has gained an aggregate.
+    let gaps: Column?
 
     /// The column that tracks a key's earliest and latest event time, or nil if it is not needed.
     let span: Column?
@@ -63,7 +68,7 @@ package struct WindowLayout: Sendable {
     /// Creates a layout.
     ///
     /// If `keepsSpan` is true, each key's window bounds are the time range of its records.
-    package init(_ aggregates: [WindowAggregate], keepsSpan: Bool = false) {
+    package init(_ aggregates: [WindowAggregate], keepsSpan: Bool = false, hasGaps: Bool = false) {
         var columns: [Column] = []
         var offset = 0
         var distinctCount = 0
@@ -93,6 +98,11 @@ package struct WindowLayout: Sendable {
             columns.append(Column(aggregate: aggregate, storage: storage, offset: offset))
             offset += Self.wordCount(of: storage)
         }
+        self.gaps = hasGaps ? Column(aggregate: .records, storage: .gaps, offset: offset) : nil
+        if let gaps = self.gaps {
+            columns.append(gaps)
+            offset += Self.wordCount(of: .gaps)
+        }
         self.span = keepsSpan ? Column(aggregate: .records, storage: .span, offset: offset) : nil
         if let span = self.span {
             columns.append(span)
@@ -112,11 +122,17 @@ package struct WindowLayout: Sendable {
     }
 
     /// The columns that are passed to the reduce function.
-    var results: ArraySlice<Column> { self.span == nil ? self.columns[...] : self.columns.dropLast() }
+    var results: ArraySlice<Column> { self.columns.dropLast((self.gaps == nil ? 0 : 1) + (self.span == nil ? 0 : 1)) }
+
+    var withGaps: WindowLayout {
+        var layout = WindowLayout(self.results.map(\.aggregate), keepsSpan: self.span != nil, hasGaps: true)
+        layout.accumulators = self.accumulators
+        return layout
+    }
 
     private static func wordCount(of storage: Storage) -> Int {
         switch storage {
-        case .counter, .sketch: 1
+        case .counter, .sketch, .gaps: 1
         case .ordered: 2
         case .number, .chain, .log, .distinct, .span: 3
         case .ranked: 5

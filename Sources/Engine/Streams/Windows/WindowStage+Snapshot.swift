@@ -1,4 +1,5 @@
 internal import CoreTypes
+package import Pieces
 internal import WireFormat
 
 /// The checkpoint format of a window subtask's state, except for slices, which are separate ``FrozenSlice`` pieces.
@@ -163,6 +164,12 @@ extension WindowStage {
         return buffer.bytes.array
     }
 
+    /// Makes ``restore(_:of:)`` convert the states, if the checkpoint has other aggregates than the program.
+    package mutating func expect(_ aggregates: RestoredAggregates) throws(EngineError) {
+        guard let change = aggregates.change else { return }
+        self.conversion = try StateConversion(change, hadGaps: aggregates.hadGaps, to: self.windows.layout)
+    }
+
     /// Restores this subtask's keys from a chunk, which may have been written by any subtask at any parallelism.
     ///
     /// Each subtask's chunks must be passed in the order of its state pieces. `piece` is the name of the chunk's piece.
@@ -174,7 +181,11 @@ extension WindowStage {
             switch piece {
             case Self.restName: try self.readRest(bytes)
             case KeyedPieces.name: try self.readKeys(bytes)
-            default: try self.readSlice(bytes)
+            default:
+                guard let conversion = self.conversion else { return try self.readSlice(bytes) }
+                var converted = ByteBuffer()
+                try conversion.append(slice: bytes, to: &converted)
+                try self.readSlice(converted.bytes)
             }
         }
         try self.spillIfLarge()
@@ -289,16 +300,23 @@ extension WindowStage {
         // The windows of one key have no size limit while they are in memory.
         var reader = try ProcessSnapshotReader(chunk, valueBytesLimit: .max)
         self.pieces.restoredBytes += chunk.count
+        var converted = ByteBuffer()
         while let entry = try reader.next() {
             guard self.owns(entry.key.words.hash) else { continue }
+            var windows: Bytes? = entry.state?.value
+            if let conversion = self.conversion, let stored = windows {
+                converted.removeAll()
+                try conversion.append(windows: stored, to: &converted)
+                windows = converted.bytes
+            }
             if self.keepsAllTimeAsSlice {
-                try self.restoreAllTime(entry.state?.value, of: entry.key, replaces: reader.replaces)
+                try self.restoreAllTime(windows, of: entry.key, replaces: reader.replaces)
                 continue
             }
             if reader.replaces { try self.forgetWindows(of: entry.key) }
-            guard let state = entry.state else { continue }
+            guard let windows else { continue }
             try self.stored?.load(entry.key, into: &self.keyed)
-            try StoredWindows.read(state.value, of: entry.key, into: &self.keyed)
+            try StoredWindows.read(windows, of: entry.key, into: &self.keyed)
             try self.stored?.save(entry.key, from: &self.keyed)
             try self.spillIfLarge()
         }

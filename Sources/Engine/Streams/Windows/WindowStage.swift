@@ -42,6 +42,9 @@ package struct WindowStage: ~Copyable {
     /// The lazy restore that is in progress while the stage runs.
     var restoring: RestoringSlices?
 
+    /// The converter of restored states, or nil if the checkpoint has the same aggregates.
+    var conversion: StateConversion?
+
     /// The time of the last periodic early firing.
     var firedEarlyAt: Int64?
 
@@ -427,7 +430,8 @@ package struct WindowStage: ~Copyable {
         _ firing: inout Firing
     ) throws(EngineError) -> Bool {
         let isLarge = table.keyCount >= Self.keysOfLines && table.layout.span == nil
-        let hasLines = isLarge && self.emitter.beginLines(of: firing.window, table.layout.wholeNumbers)
+        let gaps = table.layout.gaps?.offset
+        let hasLines = isLarge && self.emitter.beginLines(of: firing.window, table.layout.wholeNumbers, gapOffset: gaps)
         defer { self.emitter.endLines() }
         for _ in 0..<Self.keysPerStep {
             guard let row = table.next(&firing.cursor) else { return true }
@@ -445,8 +449,8 @@ package struct WindowStage: ~Copyable {
     }
 
     private mutating func fireSomeOfRolling(_ firing: inout Firing) throws(EngineError) -> Bool {
-        let isLarge = self.sliced.rolling.keyCount >= Self.keysOfLines
-        let hasLines = isLarge && self.emitter.beginLines(of: firing.window, self.sliced.rolling.wholeNumbers)
+        let numbers = self.sliced.rolling.keyCount >= Self.keysOfLines ? self.sliced.rolling.wholeNumbers : nil
+        let hasLines = self.emitter.beginLines(of: firing.window, numbers, gapOffset: self.sliced.rolling.gapOffset)
         defer { self.emitter.endLines() }
         for _ in 0..<Self.keysPerStep {
             guard let row = self.sliced.rolling.next(&firing.cursor) else { return true }
@@ -456,40 +460,5 @@ package struct WindowStage: ~Copyable {
             try self.emitter.reduce(row, of: self.sliced, in: firing.window)
         }
         return false
-    }
-}
-
-/// The position of an iteration over the keys of a table.
-struct TableCursor {
-    var shortSlot = 0
-    var longSlot = 0
-}
-
-extension SliceTable {
-    /// Returns the next key, in no particular order, or nil at the end.
-    ///
-    /// The table must not change during the iteration.
-    func next(_ cursor: inout TableCursor) -> KeyedRow? {
-        if let words = unsafe self.short.nextUsed(&cursor.shortSlot) {
-            let key = unsafe KeyWords(a: words[0], b: words[1])
-            return unsafe KeyedRow(key: key, longKey: nil, payload: UnsafeRawPointer(words + 2))
-        }
-        guard let words = unsafe self.long.nextUsed(&cursor.longSlot) else { return nil }
-        let key = unsafe KeyWords(a: words[0], b: words[1])
-        let longKey = unsafe UnsafeRawPointer(bitPattern: UInt(words[2]))
-        return unsafe KeyedRow(key: key, longKey: longKey, payload: UnsafeRawPointer(words + 3))
-    }
-}
-
-extension KeyTable {
-    /// Returns the words of the first occupied slot at or after `slot`, and advances `slot` past it.
-    func nextUsed(_ slot: inout Int) -> UnsafeMutablePointer<UInt64>? {
-        let count = Int(self.mask) + 1
-        while slot < count {
-            let words = unsafe self.slot(UInt64(slot)).assumingMemoryBound(to: UInt64.self)
-            slot += 1
-            if unsafe words[1] != 0 { return unsafe words }
-        }
-        return nil
     }
 }

@@ -108,7 +108,6 @@ extension Lowering {
         "null?": "use nil? or empty?",
         "avg": "use mean",
         "average": "use mean",
-        "assert": "write (unless condition (throw \"message\"))",
         "len": "use count",
         "size": "use count",
         "modulo": "use mod",

@@ -55,6 +55,16 @@ struct StateFingerprints {
         return self.hash(texts.joined(separator: "\n"))
     }
 
+    /// Returns a hash of the values that a function has captured, in order, or nil if it has captured none.
+    static func captures(of function: Closure) -> UInt64? {
+        let texts: [String] = function.captured.map { value in
+            let functions: [String] = value.closures.map { "\(self.text(of: $0.lambda)) \(self.captures(of: $0) ?? 0)" }
+            let isFunction: Bool = if case .function = value { true } else { false }
+            return ((isFunction ? [] : [value.sourceText]) + functions).joined(separator: " ")
+        }
+        return texts.isEmpty ? nil : self.hash(texts.joined(separator: "\n"))
+    }
+
     private init(parameters: [String: String], pending: [(closure: Closure, outer: [String: Constant])]) {
         self.parameters = parameters
         self.pending = pending
@@ -121,6 +131,9 @@ package enum CodeFingerprint {
     ///
     /// Earlier releases neither write nor compare the hashes under this name.
     package static func owner(_ operatorID: String) -> String { "code of \(operatorID)" }
+
+    /// Returns the name of the hashes that are compared instead of all others if a window's aggregates have changed.
+    package static func grouping(_ operatorID: String) -> String { "grouping of \(operatorID)" }
 }
 
 extension StreamPlan {
@@ -130,6 +143,10 @@ extension StreamPlan {
             self.fingerprints[CodeFingerprint.owner(id)] = [
                 CodeFingerprint.steps: StateFingerprints.code(of: functions)
             ]
+        }
+        for (id, functions) in self.definition.groupingInputs {
+            let code: [String: UInt64] = [CodeFingerprint.steps: StateFingerprints.code(of: functions)]
+            self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(self.fingerprints[id] ?? [:]) { $1 }
         }
         for stage in self.graph.stages {
             guard let id = stage.operatorID, case .process(let functions) = stage.keyed?.operation,
@@ -173,6 +190,11 @@ extension StreamProcessing {
         inputs[StreamDefinition.windowOperatorID] =
             self.transformations(upTo: self.steps.count) + upstream + own.map(\.asClosure)
         return inputs
+    }
+
+    var groupingInputs: [String: [Closure]] {
+        let id: String = StreamDefinition.windowOperatorID
+        return self.stateInputs[id].map { [id: $0.dropLast(self.aggregates.count { $0.input != nil })] } ?? [:]
     }
 
     private func transformations(upTo count: Int) -> [Closure] { self.steps.prefix(count).transformations }

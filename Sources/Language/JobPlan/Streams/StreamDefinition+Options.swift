@@ -44,7 +44,7 @@ extension JobOptionReader {
             settings: settings,
             range: self.range
         )
-        definition.stateInputs = functions.stateInputs
+        (definition.stateInputs, definition.groupingInputs) = (functions.stateInputs, functions.groupingInputs)
         definition.traces = functions.traces
         self.checkMessageOptions(of: definition)
         return definition

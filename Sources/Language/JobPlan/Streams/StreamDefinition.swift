@@ -54,6 +54,9 @@ package struct StreamDefinition: Sendable {
     /// checkpoints.
     var stateInputs: [String: [Closure]] = [:]
 
+    /// The same for each window that has an `aggregate` form, without the inputs of its aggregates.
+    package internal(set) var groupingInputs: [String: [Closure]] = [:]
+
     /// The step traces of a processor: one for the steps before the first keyed stage, and one after each stage.
     var traces: [StepTrace] = []
 
@@ -245,6 +248,9 @@ package struct WindowAggregate: Hashable, Sendable {
 
     /// The source text of the input function, or nil if the whole record or emitted value is aggregated.
     package let input: String?
+
+    /// A hash of the values that the input function has captured, which ``input`` does not show.
+    package internal(set) var captures: UInt64?
 
     /// Whether nil values, such as those of missing fields, are ignored instead of being aggregated.
     package let skipsNil: Bool

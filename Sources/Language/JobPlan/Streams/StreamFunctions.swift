@@ -17,6 +17,7 @@ struct StreamFunctions {
     ///
     /// See ``StreamDefinition``.
     var stateInputs: [String: [Closure]] = [:]
+    var groupingInputs: [String: [Closure]] = [:]
     var traces: [StepTrace] = []
 }
 

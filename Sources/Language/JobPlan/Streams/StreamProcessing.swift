@@ -148,6 +148,7 @@ struct StreamProcessing {
             reduce: columns.map { .aggregates(self.windowAggregates(over: $0), result: self.result) },
             grouping: self.group.text,
             stateInputs: self.stateInputs,
+            groupingInputs: self.groupingInputs,
             traces: zip(starts, ends).map { StepTrace(self.steps[$0..<$1], range: self.range) }
         )
     }
@@ -166,13 +167,15 @@ struct StreamProcessing {
 
     func windowAggregates(over columns: [RecordFunction]) -> [WindowAggregate] {
         self.aggregates.map { aggregate in
-            WindowAggregate(
+            var placed = WindowAggregate(
                 aggregate.function,
                 column: aggregate.column.flatMap { input in columns.firstIndex { $0.kind == input.kind } },
                 input: aggregate.input?.text,
                 skipsNil: aggregate.input != nil,
                 range: aggregate.range
             )
+            placed.captures = aggregate.input.flatMap { StateFingerprints.captures(of: $0.asClosure) }
+            return placed
         }
     }
 

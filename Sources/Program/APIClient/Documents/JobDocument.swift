@@ -86,6 +86,12 @@ package struct JobDocument: Codable, Sendable {
 
     package var isStarting: Bool { self.state == .running && self.starting != nil }
 
+    /// Returns whether a name, with or without its directory and extension, is that of the job's program.
+    package func isProgram(named name: String) -> Bool {
+        guard let file = name.split(separator: "/").last else { return false }
+        return [file, file + ".sql", file + ".fl"].contains(self.program.split(separator: "/").last)
+    }
+
     /// Whether the job is restarting repeatedly.
     package var isFailing: Bool { self.restarts?.isFailing ?? false }
 
@@ -274,8 +280,7 @@ extension [JobDocument] {
     /// Of the jobs that have ended, only the newest is returned, and only if no other job has that name.
     package func jobs(named name: String) -> [JobDocument] {
         if let job = self.job(ofView: name) { return [job] }
-        guard let file = name.split(separator: "/").last else { return [] }
-        var named = self.filter { [file, file + ".sql", file + ".fl"].contains($0.program.split(separator: "/").last) }
+        var named = self.filter { $0.isProgram(named: name) }
         if named.isEmpty {
             named = self.filter { job in
                 job.checkpoints?.contains { $0.stream == name } == true

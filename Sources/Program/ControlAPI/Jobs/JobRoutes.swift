@@ -32,6 +32,7 @@ import Telemetry
 /// | `GET /v1/jobs/ID/checkpoints` | returns the manifest of the newest checkpoint of each of its streams |
 /// | `GET /v1/jobs/ID/blobs/FILE?offset=0` | returns a part of a file in one of those checkpoints |
 /// | `GET /v1/jobs/ID/logs` | returns the recent output of its worker processes, by node |
+/// | `GET /v1/jobs/ID/records?stage=…` | returns a sample of the records that pass a stage of its streams |
 /// | `GET /v1/jobs/ID/trace` | returns the spans of its trace that the nodes still have |
 /// | `GET /v1/traces/ID` | returns the spans of any trace |
 /// | `GET /v1/jobs/ID/results?cursor=…` | returns a page of its output and the cursor for the next page |
@@ -117,6 +118,7 @@ struct JobRoutes {
             return try Response.json(TraceDocument(whole: trace, await self.jobs.spans(of: trace)))
         }
         router.get("/v1/jobs/:id/results") { request, context in try await self.results(request, context) }
+        router.get("/v1/jobs/:id/records") { try await self.records($0, $1) }
         router.delete("/v1/jobs/:id") { _, context in
             let id = try Self.id(context)
             try Self.checkIsNoView(try await self.job(id, waiting: 0), to: "cancel")

@@ -5,6 +5,7 @@ import { ago, badge, bytes, confirm, count, counted, duration, failure as failur
 import { nameOf, problemOf, stateBadge, stateOf, submitted } from "./lists.js";
 import { diagnosis, subtasks } from "./metrics.js";
 import { Problem, request, hasEnded, known } from "./node.js";
+import { followSample } from "./sample.js";
 import { streamSections } from "./streams.js";
 import { edit } from "./submit.js";
 import { traceTable } from "./trace.js";
@@ -51,13 +52,14 @@ function unknown(id) {
     h("p", {}, "Jobs that ended long ago are removed from the history. ", h("a", { href: "#/jobs" }, "Show all jobs")));
 }
 
-/** Refreshes the logs while their panel is open, and the size of a view. */
+/** Refreshes the logs while their panel is open, the sample of a stage, and the size of a view. */
 export function followPanels(page) {
   const { logs, view, id } = extras;
   const job = known.job;
   if (!job || job.id !== id) return;
   const isDue = ({ requestedAt = -Infinity }) => performance.now() >= requestedAt + PANEL_MILLISECONDS;
   if (logs.isOpen && !hasEnded(job) && isDue(logs)) load(job, page, "logs", readLogs);
+  if (!hasEnded(job)) followSample(job, page);
   if (job.view && isDue(view)) load(job, page, "view", readView);
 }
 

@@ -3,6 +3,7 @@
 import { bytes, count, counted, duration, h, span } from "./elements.js";
 import { busiestOf, chart, diagnosis, eventTime, metric, flow, graph, load, ranges, route, stageCharts, subtasks, throughput } from "./metrics.js";
 import { historyOf } from "./node.js";
+import { samplePanel, stageButton } from "./sample.js";
 
 /** Renders a section for each stream of a job. `page` provides `render()`. */
 export function streamSections(job, page) {
@@ -11,14 +12,16 @@ export function streamSections(job, page) {
     const history = historyOf(job, stream);
     const known = operators[index] ?? [];
     const vertices = graphs[index] ?? [];
+    const button = (stage, label) => stageButton(job, stream.job, stage, label, page);
     return h("section", { key: `stream ${stream.job}`, class: "panel" },
       h("div", { class: "title" },
         h("h2", {}, job.view ?? stream.job, h("small", {}, ["stopping", "restarting"].includes(stream.state) ? stream.state : "stream")), ranges(page)),
       route(job.view ? { ...stream, output: `the view ${job.view}` } : stream),
       diagnosis(diagnoses[index] ?? []),
       metrics(stream, vertices, history.points, job),
-      vertices.length ? operatorGraph(vertices, job.view ? [] : sinks[index] ?? [], known, stream.writtenAt)
+      vertices.length ? operatorGraph(vertices, job.view ? [] : sinks[index] ?? [], known, stream.writtenAt, button)
         : known.length > 0 && flow(known, stream.writtenAt),
+      vertices.length > 0 && samplePanel(job, stream.job, page),
       stageCharts(vertices.map(({ name }) => name), history.points),
       subtasks(known),
       checkpoints(history.checkpoints));
@@ -29,7 +32,7 @@ export function streamSections(job, page) {
 const VERTEX = { width: 216, height: 146, columnGap: 44, rowGap: 12 };
 
 /** Renders the sources, operators and sinks. All sources run in the same subtasks, whose load is the first of `operators`. */
-function operatorGraph(vertices, sinks, operators, now) {
+function operatorGraph(vertices, sinks, operators, now, button) {
   const sourceCount = vertices.filter(({ inputs }) => !inputs.length).length;
   const busiest = busiestOf(operators);
   const box = ({ name, inputs, counts }, index, style) => {
@@ -37,13 +40,14 @@ function operatorGraph(vertices, sinks, operators, now) {
     const title = origin ? `${name} reads ${origin}` : name;
     // A narrow screen has no arrows.
     const from = origin ? h("p", { class: "from" }, `from ${origin}`) : null;
-    if (!counts) return h("li", { class: "operator sink", style, title }, h("h3", {}, "sink"), from, h("p", { class: "target" }, name));
+    const heading = h("h3", {}, button(name, counts ? name : "sink"));
+    if (!counts) return h("li", { class: "operator sink", style, title }, heading, from, h("p", { class: "target" }, name));
     const operator = operators[Math.max(0, index - sourceCount + 1)];
     const dropped = ["late", "rejected", "filtered", "unmatched", "expired"]
       .filter((kind) => counts[kind] > 0).map((kind) => `${count(counts[kind])} ${kind}`).join(", ");
     const isShared = !inputs.length && sourceCount > 1;
     return h("li", { class: operator && operator === busiest ? "operator busiest" : "operator", style, title },
-      h("h3", {}, name),
+      heading,
       from,
       h("p", {}, `${count(counts.received)} in, ${count(counts.emitted)} out`),
       h("p", { class: counts.late > 0 || counts.rejected > 0 ? "lost" : "", title: dropped }, dropped || "none dropped"),

@@ -1,5 +1,6 @@
 package import Columns
 internal import MemoryShare
+package import Pieces
 package import QueryEngine
 package import RowState
 
@@ -34,6 +35,9 @@ package struct StreamContext {
 
     /// Whether only a checkpoint publishes the results, so that an aggregate gains from holding more changes.
     package var hasLargeBuffers = false
+
+    /// How a window reads its aggregates from the checkpoint.
+    package var aggregates = RestoredAggregates()
 
     package init(
         subtask: Int,

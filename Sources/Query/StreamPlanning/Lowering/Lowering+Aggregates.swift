@@ -36,12 +36,16 @@ extension Lowering {
         )
     }
 
-    private func describe(_ keys: [Expression], _ calls: [Call], isExact: Bool) -> String {
-        let results = zip(self.texts(of: calls.map(\.call), isExact: isExact), calls).map { text, call in
+    private func typedTexts(of calls: [Call], isExact: Bool) -> [String] {
+        zip(self.texts(of: calls.map(\.call), isExact: isExact), calls).map { text, call in
             "\(text) of "
                 + (call.call.arguments.isEmpty
                     ? "rows" : call.call.arguments.map { Signature.text($0.type) }.joined(separator: " and "))
         }
+    }
+
+    private func describe(_ keys: [Expression], _ calls: [Call], isExact: Bool) -> String {
+        let results = self.typedTexts(of: calls, isExact: isExact)
         let typedKeys = keys.map { "\(self.lineage.exact($0)) \(Signature.text($0.type))" }
         return "keys [\(typedKeys.joined(separator: ", "))]; calls [\(results.joined(separator: ", "))]"
     }
@@ -225,9 +229,12 @@ extension Lowering {
         (outline.keys, outline.signature) = (
             values.filter { node.input.facts.time(of: $0)?.grid == nil }, [positions, window, bound]
         )
-        outline.shape =
+        let windows: String =
             (window.local?.zone.map { "\($0) " } ?? "") + "\(Signature.text(kind)) of \(self.lineage.exact(time)); "
-            + self.describe(values, calls, isExact: false)
+        outline.shape = windows + self.describe(values, calls, isExact: false)
+        outline.window = (
+            windows + self.describe(values, [], isExact: false), self.typedTexts(of: calls, isExact: true)
+        )
         return self.addStage(
             outline,
             [(flow, keys)],

@@ -74,6 +74,9 @@ final class Lowering {
         var historyCost: String?
         var calls: [AggregateCall] = []
 
+        /// The parts of a window's shape, whose calls may change.
+        var window: (frame: String, calls: [String])?
+
         /// The key expressions, which become part of the stage's name.
         var keys: [Expression] = []
 
@@ -120,18 +123,35 @@ final class Lowering {
             types: layout.map(\.type)
         )
         (stage.label, stage.range) = (outline.label, node.place.range)
+        stage.columnNames = layout.map { self.identifiers.text($0.expression) }
         stage.shape = outline.shape.isEmpty ? "" : self.shape(outline.shape, branches, node)
         let computed = inputs.flatMap(\.flow.layout).map { self.lineage.exact($0.expression) }
         let origins = Set(computed + branches.flatMap(\.appendHistory)).sorted()
         stage.fingerprint = stage.shape.isEmpty ? nil : Lineage.digest(origins.joined(separator: ", "))
+        stage.windowSignature = outline.window.map { frame, calls in
+            let filters = Set(branches.flatMap(\.appendHistory)).sorted().joined(separator: ", ")
+            return (self.shape(frame, branches, node), calls, Lineage.digest(filters))
+        }
         stage.growth = node.facts.isUnbounded ? outline.growth : nil
         stage.historyCost = node.facts.isUnbounded ? outline.historyCost : nil
         if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
         let calls = outline.calls.map { self.lineage.text($0, isExact: true) }.sorted()
         stage.callsFingerprint = calls.isEmpty ? nil : Lineage.digest(calls.joined(separator: ", "))
+        if !calls.isEmpty { self.markAggregated(before: branches) }
         if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }
         self.drafts.append(Draft(stage: stage, branches: branches))
         return Flow(stage: self.drafts.count - 1, layout: layout, updates: node.facts.updates)
+    }
+
+    /// Prevents the windows that feed an aggregate from gaining one.
+    ///
+    /// The later aggregate would skip their nulls and return a partial result. A `DISTINCT` call has this form too.
+    private func markAggregated(before branches: [Flow.Branch]) {
+        var reached: Set<StreamQuery.Producer> = Set(branches.map(\.edge.producer))
+        for index in self.drafts.indices.reversed() where reached.contains(.stage(index)) {
+            self.drafts[index].stage.feedsAggregate = true
+            reached.formUnion(self.drafts[index].branches.map(\.edge.producer))
+        }
     }
 
     private func shape(_ description: String, _ branches: [Flow.Branch], _ node: Node) -> String {

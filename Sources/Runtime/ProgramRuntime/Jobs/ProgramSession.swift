@@ -62,6 +62,7 @@ package final class ProgramSession: Sendable {
     private let requested = RequestedWorkers()
     private let feed = StreamFeed()
     private let catchUps = CatchUpRequests()
+    private let sampled = SampledStreams()
 
     private static let progressMilliseconds: Int64 = 250
 
@@ -195,7 +196,7 @@ package final class ProgramSession: Sendable {
         options.parameters = options.jobData?.addingSecrets(of: description.source, to: description.parameters) ?? [:]
         options.clusterJob = self.job
         options.streaming.resumes = true
-        options.streaming.catchUps = self.catchUps
+        (options.streaming.catchUps, options.streaming.sampled) = (self.catchUps, self.sampled)
         options.start(from: description.savepoint, parameters: description.parameters, self.runtime) {
             self.state.withLock { $0.isStopRequested }
         }
@@ -278,7 +279,7 @@ package final class ProgramSession: Sendable {
                 state.isStopRequested = true
                 return state.program
             case .stream(let request): self.feed.add(request)
-            case .alive: break
+            case .alive, .sample: break
             case .pace(let interval): state.leastInterval = Int64(interval)
             case .placed(let checkpoint): self.locator(of: checkpoint.stream, in: &state)?.placement = checkpoint
             case .batchCapacity(let workerCount, let machineCount): state.batchCapacity = (workerCount, machineCount)
@@ -288,6 +289,9 @@ package final class ProgramSession: Sendable {
             return nil
         }
         program?.cancel()
+        if case .sample(let request) = order {
+            self.link.withLock { $0 }?.send(.sample(self.sampled.poll(request), watcher: request.watcher))
+        }
         self.wakeup.signal()
     }
 

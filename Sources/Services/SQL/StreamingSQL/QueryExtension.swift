@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import Engine
+internal import Pieces
 internal import Platform
 internal import QueryEngine
 internal import QueryExecution
@@ -18,6 +19,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     struct Output: Sendable {
         /// The connector and the encoding, or nil if the rows are returned to the session.
         let destination: StreamDestination?
+        var columnNames: [String] = []
     }
 
     let lowered: LoweredQuery
@@ -32,6 +34,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     var views: [ViewStage] = []
     private var view: ViewStage? { self.views.first }
     var clock = BarrierClock()
+    var aggregateShapes: [String: AggregateShape] = [:]
     let captured = BarrierValue<ViewFeedState>()
     let rowErrors = RowErrors()
 
@@ -120,7 +123,12 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         self.outputs.isEmpty ? nil : self.outputs[side].destination?.content ?? .bytes
     }
 
-    func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource {
+    func makeSource(
+        _ source: Int,
+        subtask: Int,
+        channel: ExternalChannel,
+        tap: RecordTap
+    ) throws(EngineError) -> any ExternalSource {
         try self.errors.catching { () throws(QueryError) -> any ExternalSource in
             let edge = try self.makeEdges(from: .source(source), subtask, [channel])[0]
             guard !self.lowered.tables[source].streaming.isView else { return ViewSignals(edge: edge) }
@@ -129,13 +137,18 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 fields: self.lowered.query.sources[source].fields,
                 isVersioned: self.lowered.stages(after: source).contains(where: \.isVersioned),
                 edge: edge,
+                tap: tap,
                 errors: self.errors
             )
         }
     }
 
-    func makeOperator(_ index: Int, subtask: Int, outputs: ExternalOutputs) throws(EngineError) -> any ExternalOperator
-    {
+    func makeOperator(
+        _ index: Int,
+        subtask: Int,
+        outputs: ExternalOutputs,
+        aggregates: RestoredAggregates
+    ) throws(EngineError) -> any ExternalOperator {
         try self.errors.catching { () throws(QueryError) in
             let stage = self.lowered.query.stages[index]
             let ports = try stage.edges.map { edge throws(QueryError) in
@@ -150,7 +163,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             let failures = self.makeFailedRows(of: index, outputs)
             var context = self.context(subtask, self.memory.stageBytes[index])
             (context.withheld, context.skip) = (failures.withheld, failures.skipped?.add)
-            context.hasLargeBuffers = self.view != nil
+            (context.hasLargeBuffers, context.aggregates) = (self.view != nil, aggregates)
             context.isPrompt = self.promptStages.contains(index)
             return QueryStageOperator(
                 stage,
@@ -161,12 +174,31 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 failures: failures,
                 intake: self.inputs[index]?.makeIntake(stage: stage.name, deadLetters: outputs.deadLetters),
                 write: try self.makeWriter(of: index, outputs),
+                tap: self.makeTap(outputs.tap, of: index),
                 flushesOnTicks: !self.resources.hasCheckpoints,
                 isPrompt: context.isPrompt,
                 reachBarrier: self.agreement(of: stage),
                 errors: self.errors
             )
         }
+    }
+
+    private func makeTap(_ tap: RecordTap, of index: Int) -> (rows: RowTap, isOfInput: Bool) {
+        let stage: StreamQuery.Stage = self.lowered.query.stages[index]
+        var names: [String] = self.inputs[index]?.fields.map(\.name) ?? stage.columnNames
+        if case .sink(let side, _) = stage.operation, self.outputs.indices.contains(side) {
+            names = self.outputs[side].columnNames
+        } else if names.isEmpty, let source = self.lowered.source(of: .stage(index)), !self.lowered.tables.isEmpty {
+            names = self.lowered.query.sources[source].fields.map { self.lowered.tables[source].fields[$0].name }
+        }
+        // A join has the same name on both sides, and a record cannot have a field twice.
+        let fields: [Field] = stage.types.enumerated().map { column, type in
+            guard column < names.count else { return Field("column\(column + 1)", type) }
+            let isRepeated: Bool = names[..<column].contains(names[column])
+            return Field(isRepeated ? "\(names[column])_\(column + 1)" : names[column], type)
+        }
+        let isView: Bool = if case .sink = stage.operation { !self.views.isEmpty } else { false }
+        return (RowTap(tap: tap, fields: fields, showsWeights: !stage.isVersioned), isView)
     }
 
     private func makeOperation(

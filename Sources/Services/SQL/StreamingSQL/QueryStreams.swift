@@ -5,6 +5,7 @@ internal import Engine
 internal import Expressions
 internal import FluentSyntax
 internal import JobPlan
+internal import Pieces
 package import QueryExecution
 internal import QueryPlan
 internal import StreamFormats
@@ -38,7 +39,7 @@ struct PlannedStreamQuery: PlannedStream {
             let destination = try output.reference.map { reference throws(QueryError) in
                 try draft.formats.destination(reference, fields: output.fields, primaryKey: output.primaryKey)
             }
-            return QueryExtension.Output(destination: destination)
+            return QueryExtension.Output(destination: destination, columnNames: output.fields.map(\.name))
         }
         let accepting = self.outputs.map { $0.destination?.accepts ?? .anything }
         var generation = StreamPlanner.Options(generation: draft.generation).generation
@@ -73,12 +74,21 @@ struct PlannedStreamQuery: PlannedStream {
         let stages = query.stages.map {
             ExplainedStream.Operator(name: $0.name, label: $0.label, inputs: $0.edges.map(names))
         }
+        let shapes = Dictionary(query.stages.compactMap { stage in stage.storedShape.map { (stage.name, $0) } }) { $1 }
+        var signatures = StateSignatures(shapes)
+        // A changed view is rebuilt instead.
+        let filtered = Set(query.stages.flatMap(\.edges).filter(\.hasFilter).map(\.producer))
+        for (index, stage) in query.stages.enumerated() where draft.view == nil {
+            signatures.aggregates[stage.name] = StreamOperators.aggregateShape(of: stage)
+            signatures.aggregates[stage.name]?.feedsAggregate = stage.feedsAggregate
+            signatures.aggregates[stage.name]?.feedsSteps = filtered.contains(.stage(index))
+        }
         self.explained = ExplainedStream(
             name: draft.name,
             plan: query.text,
             operators: sources + stages,
             warnings: query.warnings,
-            shapes: Dictionary(query.stages.compactMap { stage in stage.storedShape.map { (stage.name, $0) } }) { $1 }
+            signatures: signatures
         )
     }
 
@@ -125,7 +135,8 @@ struct PlannedStreamQuery: PlannedStream {
             errors: QueryErrors(render: self.draft.render),
             spill: resources.makeSpillStore(),
             views: self.views,
-            clock: self.clock
+            clock: self.clock,
+            aggregateShapes: self.explained.signatures.aggregates
         )
         let definition = StreamDefinition(
             external: self.lowered.graph,
@@ -143,6 +154,9 @@ struct PlannedStreamQuery: PlannedStream {
                 if stage.growth != nil { plan.fingerprints[stage.name]?["a lookup table"] = lookups.fingerprint }
                 plan.fingerprints[CodeFingerprint.owner(stage.name)] = stage.callsFingerprint.map {
                     ["a filter or a constant": $0]
+                }
+                plan.fingerprints[CodeFingerprint.grouping(stage.name)] = stage.windowSignature.map {
+                    ["a filter or a constant": $0.fingerprint]
                 }
             }
             return try CompiledStream(

@@ -34,7 +34,7 @@ extension StreamDefinition {
             range: dataflow.range
         )
         self.optionValues = dataflow.optionValues
-        self.stateInputs = lowering.stateInputs
+        (self.stateInputs, self.groupingInputs) = (lowering.stateInputs, lowering.groupingInputs)
     }
 }
 
@@ -74,6 +74,7 @@ struct DataflowLowering {
     var graph = StreamGraph()
     private(set) var sinks: [SideOutput] = []
     var stateInputs: [String: [Closure]] = [:]
+    var groupingInputs: [String: [Closure]] = [:]
     var problems: [Diagnostic] = []
     private(set) var flows: [String: [Branch]] = [:]
     let lookups: Set<String>
@@ -218,6 +219,9 @@ struct DataflowLowering {
             output.hasWindowTime = false
         }
         self.stateInputs[id] = output.functions + inputs
+        if stage.window != nil, let columns = emission.columns, emission.sortKeys.isEmpty {
+            self.groupingInputs[id] = output.functions + inputs.dropLast(columns.count)
+        }
         if stage.window != nil { output.functions += inputs }
         return output
     }

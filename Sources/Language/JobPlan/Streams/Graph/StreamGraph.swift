@@ -163,6 +163,16 @@ package struct StreamGraph: Sendable {
         return Set(self.sources.indices.filter { reached.contains(.source($0)) })
     }
 
+    /// Returns the producers whose records reach a stage that satisfies a predicate.
+    package func producers(before predicate: (Stage) -> Bool) -> Set<Producer> {
+        var reached: Set<Producer> = []
+        for edge in self.edges.reversed() {
+            guard case .stage(let stage) = edge.consumer else { continue }
+            if predicate(self.stages[stage]) || reached.contains(.stage(stage)) { reached.insert(edge.producer) }
+        }
+        return reached
+    }
+
     /// Returns the index of a window stage's outgoing edge, if it has only one and that edge leads directly to a sink.
     ///
     /// In that case, the window stage formats its results itself.

@@ -42,6 +42,9 @@ final class TimedCheckpoints {
     /// The watermarks can differ if the subtasks disagreed about which inputs were idle.
     private(set) var restoredWatermarks = [Int64?](repeating: nil, count: KeyGroups.count)
 
+    /// The converter of restored rows, or nil if the checkpoint has the same columns.
+    var conversion: SliceConversion?
+
     /// Creates the checkpoint state for rows that are partitioned by the given key columns.
     init(of rows: TimedRows, name: String, keys: [Int]) {
         self.rows = rows
@@ -165,7 +168,11 @@ final class TimedCheckpoints {
             throw QueryError(.damaged("the operator has no state piece named `\(piece)`"))
         }
         guard piece == self.name else { return try self.restoreHeader(FrozenBatches.numbers(in: chunk, count: 4)) }
-        let batch = try FrozenBatches.decode(chunk, as: self.rows.storages)
+        let batch = try FrozenBatches.decode(chunk, as: self.conversion?.storages ?? self.rows.storages)
+        for part in self.conversion?.batches(from: batch) ?? [batch] { try self.restore(part) }
+    }
+
+    private func restore(_ batch: ColumnBatch) throws(QueryError) {
         self.restoredChunks.append((batch.count, batch.columns[self.rows.time].bounds.upperBound))
         let hashes = StreamKeys.hashes(
             of: batch.selecting(columns: self.keys),

@@ -1,5 +1,6 @@
 internal import Columns
 internal import Expressions
+internal import Pieces
 internal import QueryEngine
 internal import RowState
 internal import StreamQuery
@@ -54,13 +55,17 @@ final class WindowAggregateOperator: TimedOperator {
             combiner: layout.isMergeable ? combiner : nil
         )
         self.checkpoints = self.state.add(self.slices, name: "slices", keys: Array(layout.keys.indices))
+        if let change = context.aggregates.change {
+            self.checkpoints.conversion = try SliceConversion(change, hadGaps: context.aggregates.hadGaps, to: layout)
+        }
         self.ranges = MergedRanges(of: self.slices, layout, grid)
         self.results = try WindowResults(layout, context)
         self.nextWindow = grid.firstOpenWindow(at: .min)
     }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
-        let rows = try batch.appendedRows
+        var rows = try batch.appendedRows
+        if let column = self.layout.gapColumn { rows.columns.insert(.missing(.int64, count: rows.count), at: column) }
         let (slices, counts) = (
             rows.columns[self.layout.sliceColumn].int64s, rows.columns[self.layout.countColumn].int64s
         )
@@ -84,11 +89,29 @@ final class WindowAggregateOperator: TimedOperator {
         defer { extendLifetime(batch) }
         let windows = batch.columns[batch.columns.count - 1].int64s
         var columns = self.layout.output.map { batch.columns[$0] }
+        if self.layout.gapColumn != nil { self.hideGaps(in: &columns, of: batch) }
         let starts = Column.generated(count: batch.count) { self.grid.start(ofWindow: windows[$0]) }
         let ends = Column.generated(count: batch.count) { self.grid.end(ofWindow: windows[$0]) }
         columns.insert(contentsOf: [starts, ends], at: self.layout.keys.count)
         self.state.firingCount += batch.count
         return ChangeBatch(ColumnBatch(columns, count: batch.count))
+    }
+
+    /// Replaces the results of aggregates that have missed rows with NULL.
+    private func hideGaps(in columns: inout [Column], of batch: ColumnBatch) {
+        let (keyCount, gaps) = (
+            self.layout.keys.count, batch.columns[self.layout.keys.count + self.layout.countCall + 1]
+        )
+        guard (0..<batch.count).contains(where: { !gaps.isNull($0) }) else { return }
+        for index in keyCount..<columns.count {
+            let bit = Int64(bitPattern: AggregateChange.gap(of: index - keyCount))
+            var places = Selection(range: 0..<batch.count)
+            for row in 0..<batch.count where !gaps.isNull(row) && gaps.int64s[row] & bit != 0 {
+                places.rows[row] = Selection.noRow
+            }
+            places.count = batch.count
+            columns[index] = columns[index].gatheredOrNull(places)
+        }
     }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {

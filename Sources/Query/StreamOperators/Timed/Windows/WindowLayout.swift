@@ -20,8 +20,14 @@ struct WindowLayout {
     let sets: [DistinctSet]
 
     /// The layout of the non-`DISTINCT` calls, followed by states for each interval key's original representation and
-    /// for the row count.
+    /// for the row count, and by the gaps if the window has gained an aggregate (``AggregateChange``).
     let plain: AggregateLayout
+
+    /// The index of the row count among the calls of ``plain``.
+    let countCall: Int
+
+    /// The index in ``sets`` of each call of ``distinct``.
+    private(set) var callSets: [Int] = []
 
     /// The layout of the `DISTINCT` calls, rewritten as ordinary calls over the deduplicated argument columns.
     let distinct: AggregateLayout
@@ -34,15 +40,21 @@ struct WindowLayout {
     /// results.
     let output: [Int]
 
-    init(keys positions: [Int], calls: [AggregateCall], of inputTypes: [SQLType]) {
+    init(keys positions: [Int], calls: [AggregateCall], of inputTypes: [SQLType], hasGaps: Bool = false) {
         let keys = positions.map { Expression.column($0, inputTypes[$0]) }
         let step = AggregateStep(keys: keys, calls: calls.filter { !$0.isDistinct })
-        let plain = AggregateLayout(step.layout.calls + [AggregateCall("count", [], type: .bigint)])
+        // Only a restore sets gaps, so their argument is never evaluated.
+        let gaps = hasGaps ? [AggregateCall("bit_or", [.column(inputTypes.count, .bigint)], type: .bigint)] : []
+        let plain = AggregateLayout(step.layout.calls + [AggregateCall("count", [], type: .bigint)] + gaps)
+        self.countCall = step.layout.calls.count
         var (sets, distinct, output) = ([DistinctSet](), [AggregateCall](), Array(keys.indices))
         for (index, key) in step.intervalKeys.enumerated() { output[key] = keys.count + step.calls.count + index }
         for (index, call) in calls.enumerated() {
             output.append(keys.count + (call.isDistinct ? plain.calls.count + distinct.count : index - distinct.count))
-            if call.isDistinct { distinct.append(Self.lowering(call, sets: &sets)) }
+            guard call.isDistinct else { continue }
+            let (lowered, set) = Self.lowering(call, sets: &sets)
+            distinct.append(lowered)
+            self.callSets.append(set)
         }
         let grouping = keys.map(\.type) + (sets.isEmpty ? [] : [.bigint]) + sets.flatMap(\.values).map(\.type)
         (self.keys, self.sets, self.plain, self.output) = (keys, sets, plain, output)
@@ -51,7 +63,7 @@ struct WindowLayout {
         self.groupWidth = grouping.count
     }
 
-    private static func lowering(_ call: AggregateCall, sets: inout [DistinctSet]) -> AggregateCall {
+    private static func lowering(_ call: AggregateCall, sets: inout [DistinctSet]) -> (AggregateCall, set: Int) {
         var values: [Expression] = []
         for value in call.arguments + call.order.map(\.expression) where value.literalValue == nil {
             if !values.contains(value) { values.append(value) }
@@ -66,7 +78,7 @@ struct WindowLayout {
         let number = Expression.literal(.int64(Int64(index + 1)), .bigint)
         lowered.isDistinct = false
         lowered.filter = Expression(.compare(.equal), [.column(0, .bigint), number], type: .boolean)
-        return lowered
+        return (lowered, index)
     }
 
     var storages: [Storage] { self.types.map(\.storage) }
@@ -74,9 +86,9 @@ struct WindowLayout {
     var stateColumns: Range<Int> { self.groupWidth..<self.sliceColumn }
 
     /// The index of the column that counts the input rows merged into each partial state.
-    var countColumn: Int {
-        self.groupWidth + self.plain.columns[self.plain.inputs[self.plain.calls.count - 1][0]].lowerBound
-    }
+    var countColumn: Int { self.groupWidth + self.plain.columns[self.plain.inputs[self.countCall][0]].lowerBound }
+
+    var gapColumn: Int? { self.countCall + 1 < self.plain.calls.count ? self.sliceColumn - 1 : nil }
 
     /// Whether partial states can be merged before their window fires.
     var isMergeable: Bool { !self.plain.states.contains(where: \.isHolistic) }

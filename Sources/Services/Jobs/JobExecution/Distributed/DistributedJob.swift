@@ -2,6 +2,7 @@ internal import ConnectorKit
 package import CoreTypes
 package import Engine
 internal import Environment
+internal import FluentSyntax
 package import JobsCore
 internal import Locks
 internal import Platform
@@ -291,7 +292,7 @@ package final class DistributedJob: Sendable {
     }
 
     package func snapshot() -> JobSnapshot {
-        self.state.withLock { state in
+        var snapshot = self.state.withLock { state in
             self.ends.snapshot(
                 of: state.coordinator,
                 totalBytes: state.splits.totalBytes,
@@ -300,5 +301,9 @@ package final class DistributedJob: Sendable {
                 elapsed: SystemMonotonicClock().now - self.started
             )
         }
+        snapshot.batch?.slowFunction = self.ends.work.warnings?.profile.finding {
+            SourceFile(name: self.description.sourceName, bytes: self.description.source)
+        }
+        return snapshot
     }
 }

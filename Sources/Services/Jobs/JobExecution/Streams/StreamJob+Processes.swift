@@ -33,7 +33,7 @@ extension StreamJob {
     /// Creates the local or distributed execution that runs the stream's subtasks.
     func makeExecution(endpoints: StreamEndpoints, begin: StreamStart, output: SharedOutput) -> any StreamExecution {
         var begin = begin
-        let layouts = begin.state?.sinkLayouts ?? [:]
+        let layouts = begin.state?.sinkLayouts(for: self.stream) ?? [:]
         if var manifest = begin.state?.manifest {
             manifest.stageWatermarks = self.ports(of: manifest)
             manifest.sinkLayouts = layouts

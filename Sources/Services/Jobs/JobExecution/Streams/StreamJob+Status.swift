@@ -3,6 +3,7 @@ internal import CoreTypes
 internal import Counters
 package import Engine
 internal import Environment
+internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
 internal import Locks
@@ -26,6 +27,8 @@ extension StreamJob {
     func sample() {
         self.reportFindings()
         self.reportLateRecords()
+        self.stream.warnings?.profile.sample()
+        self.counters.taps.expire()
         let (work, blocked) = (self.counters.subtasks, self.counters.blockedCounts(in: self.stream))
         let (records, watermark) = ((self.counters.inputRecords, self.outputRecords), self.counters.watermark)
         self.state.withLock {
@@ -93,6 +96,7 @@ extension StreamJob {
         status.droppingOperator = flow.droppingOperator
         if let missing = self.missingFields, missing.severity == .problem { status.missingFields = missing.text }
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
+        status.slowFunction = self.stream.warnings?.profile.finding { self.source }
         status.uptime = now
         guard self.options.store != nil else { return status }
         status.checkpointInterval = self.options.checkpoints.interval

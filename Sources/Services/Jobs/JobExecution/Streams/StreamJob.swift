@@ -141,7 +141,9 @@ package final class StreamJob: Sendable {
     package func run() -> JobSummary {
         self.state.withLock { $0.spans = StreamSpans(self.stream.name, under: self.trace) }
         var runner = StreamRunner(job: self)
+        self.options.sampled?.add(self)
         runner.run()
+        self.options.sampled?.remove(self)
         // Break the reference cycle with the worker, which reports to this job.
         self.state.withLock { $0.worker = nil }
         self.endProcesses()

@@ -39,6 +39,7 @@ package struct StreamLaunch: Sendable {
         var options = try self.streaming.options(of: name, self.settings, incarnation: incarnation)
         options.warn = { observer.log(.warning, "stream \(name): \($0)") }
         options.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
+        options.sampled = self.streaming.sampled
         adjust(&options)
         var distribution = distribution
         distribution?.settings.incarnation = incarnation

@@ -15,6 +15,7 @@ package struct StreamOptions: Sendable {
     package var checkpoints = CheckpointCoordinator.Configuration()
 
     var script: (any StreamScript)?
+    var sampled: SampledStreams?
 
     /// The checkpoint interval that the user has set, in milliseconds.
     var requestedInterval: Int64?

@@ -3,6 +3,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
+internal import Pieces
 internal import Platform
 internal import Storage
 internal import WorkerService
@@ -30,6 +31,10 @@ struct StreamRecovery {
 
     /// A warning that the restored state was computed with different parameters or definitions.
     private(set) var changedDefinitions: String?
+
+    /// A note that windows have gained or lost aggregates.
+    private(set) var changedAggregates: String?
+    private(set) var operatorsWithGaps: Set<String> = []
 
     func isFinished(_ split: String) -> Bool { self.splits[split]?.isFinished ?? false }
 
@@ -114,11 +119,13 @@ struct StreamRecovery {
                     manifest: manifest,
                     store: try Self.blobs(of: manifest, in: store, isOwn ? job.options.locator : nil),
                     lost: comparison.lost,
-                    isContinued: isOwn && job.hasLayout(of: manifest)
+                    isContinued: isOwn && job.hasLayout(of: manifest) && comparison.changes.isEmpty
                 )
                 self.start.watermark = manifest.watermark
                 self.manifest = manifest
                 self.changedDefinitions = comparison.warning(isQuery: job.stream.external != nil)
+                self.changedAggregates = comparison.note
+                self.operatorsWithGaps = self.start.state?.operatorsWithGaps(in: job.stream) ?? []
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {
                     self.note = "resumed from checkpoint \(number): \(damages.joined(separator: "; "))"
@@ -152,12 +159,15 @@ struct StreamRecovery {
 
     private static func comparison(of manifest: CheckpointManifest, with job: StreamJob) -> StateComparison {
         let stream = job.stream
-        var stored = StateComparison.Side(manifest.job, manifest.operators, parallelism: manifest.parallelism)
+        // The workers of an earlier release would not convert the windows.
+        let signatures = CheckpointFormats.hasSections ? manifest.signatures : StateSignatures(manifest.operators)
+        var stored = StateComparison.Side(manifest.job, signatures, parallelism: manifest.parallelism)
         (stored.fingerprints, stored.channelIDs) = (manifest.fingerprints, manifest.channelIDs)
         (stored.ownerIDs, stored.hasDiscardedState) = (
             Set(manifest.owners.map(\.operatorID)), manifest.hasDiscardedState
         )
-        var program = StateComparison.Side(stream.name, stream.operatorShapes, parallelism: stream.parallelism)
+        stored.operatorsWithGaps = manifest.operatorsWithGaps
+        var program = StateComparison.Side(stream.name, stream.signatures, parallelism: stream.parallelism)
         program.fingerprints = stream.plan.fingerprints
         if !stored.channelIDs.isEmpty {
             program.channelIDs = Set((0..<stream.stageCount).map { stream.channelsID(before: $0) })

@@ -219,6 +219,8 @@ extension StreamRunner {
         self.job.addMismatches(to: &manifest)
         for (name, ends) in self.job.outputEnds { manifest[endsOf: name] = ends.current() }
         manifest.operators = self.job.stream.operatorShapes
+        manifest.aggregateShapes = self.job.stream.aggregateShapes
+        manifest.operatorsWithGaps = self.recovery.operatorsWithGaps
         let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
             !$0.value.isEmpty
         }

@@ -116,6 +116,7 @@ struct StreamRunner {
         if let text = self.recovery.changedDefinitions {
             job.warnings.report(.init(.changedDefinitions, .problem, text))
         }
+        if let text = self.recovery.changedAggregates { job.warnings.report(.init(.changedDefinitions, .note, text)) }
     }
 
     mutating func run() {

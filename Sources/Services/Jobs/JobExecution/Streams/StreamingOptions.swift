@@ -60,6 +60,9 @@ package struct StreamingOptions: Sendable {
     /// The requests to the stream of a materialized view.
     package var catchUps = CatchUpRequests()
 
+    /// The list in which the streams enter themselves while they run, if their records can be watched.
+    package var sampled: SampledStreams?
+
     /// The program's entry in the job catalog, if it runs on a cluster.
     package var ownJob: OwnJob?
 

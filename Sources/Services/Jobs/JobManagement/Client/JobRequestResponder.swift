@@ -66,6 +66,13 @@ struct JobRequestResponder: Sendable {
             case .hold(let job, let interval):
                 self.workers.commits.hold(job, interval: interval)
                 give(.done)
+            case .sample(let job, let request):
+                guard let run = managed.runs[job] else { return give(.notManaged) }
+                give(
+                    Self.json(
+                        self.workers.versions.hasSections ? run.samples?.poll(request) ?? .noStream : .unsupported
+                    )
+                )
             case .fitness: give(Self.json(self.workers.monitor.report))
             case .slots: give(.size(Int64(self.workers.node.configuration.slotCount)))
             case .trace(let id): give(.bytes(self.workers.traces.store.spans(of: id).message))

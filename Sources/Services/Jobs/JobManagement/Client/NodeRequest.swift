@@ -74,6 +74,8 @@ enum NodeRequest: Hashable {
     case fitness
     /// Makes the next checkpoints of a job that the node manages last for the given milliseconds.
     case hold(job: UInt64, interval: UInt32)
+    /// Reply with a ``SampleReply`` for a job that the node manages.
+    case sample(job: UInt64, SampleRequest)
 
     /// The maximum size of a read.
     ///
@@ -83,7 +85,7 @@ enum NodeRequest: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups, inspect, health, share, file, probe, fitness, hold
+            hasDirectory, history, load, startups, inspect, health, share, file, probe, fitness, hold, sample
     }
 
     var bytes: [UInt8] {
@@ -102,6 +104,7 @@ enum NodeRequest: Hashable {
         case .file(let request): writer.write(tag: Tag.file, request)
         case .probe(let request): writer.write(tag: Tag.probe, request)
         case .hold(let job, let interval): writer.write(tag: Tag.hold, job, interval)
+        case .sample(let job, let request): writer.write(tag: Tag.sample, job, request)
         case .fitness: writer.write(tag: Tag.fitness)
         case .load: writer.write(tag: Tag.load)
         case .health: writer.write(tag: Tag.health)
@@ -147,6 +150,7 @@ enum NodeRequest: Hashable {
         case .file: self = .file(try FileRequest(from: &reader))
         case .probe: self = .probe(try ProbeRequest.read(from: &reader))
         case .hold: self = .hold(job: try reader.read(), interval: try reader.read())
+        case .sample: self = .sample(job: try reader.read(), try SampleRequest(from: &reader))
         case .fitness: self = .fitness
         case .load: self = .load
         case .health: self = .health

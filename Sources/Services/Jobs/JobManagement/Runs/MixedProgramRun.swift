@@ -40,6 +40,8 @@ final class MixedProgramRun: ManagedRun {
 
     var workerCount: Int? { self.streams.workerCount }
 
+    var samples: SampleRelay? { self.streams.samples }
+
     var doubtedAddresses: [String]? { self.streams.doubtedAddresses ?? self.topLevel.doubtedAddresses }
 
     var progress: JobProgressReport? {

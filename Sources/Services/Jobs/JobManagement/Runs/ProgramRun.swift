@@ -38,10 +38,14 @@ protocol ManagedRun: Sendable {
 
     /// The addresses of the external systems of jobs that are in trouble, or nil if none is.
     var doubtedAddresses: [String]? { get }
+
+    /// The relay of the records that users watch, or nil if the program has no streams.
+    var samples: SampleRelay? { get }
 }
 
 extension ManagedRun {
     var sites: [[ReplicaID]] { [] }
+    var samples: SampleRelay? { nil }
 }
 
 /// One run of a submitted program.

@@ -56,6 +56,7 @@ final class StreamProgramRun: ManagedRun {
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
     private let wakeup = Wakeup()
+    let samples: SampleRelay? = SampleRelay()
 
     private static let tickMilliseconds: Int64 = 50
     private static let aliveMilliseconds: Int64 = 1_000
@@ -223,6 +224,7 @@ final class StreamProgramRun: ManagedRun {
         runState.worker?.end()
         self.members.dismissAll()
         runState.listener?.close()
+        self.samples?.connect(nil)
         self.endSpans(because: "the run ended")
         runState.spans.end()
     }
@@ -425,6 +427,7 @@ final class StreamProgramRun: ManagedRun {
                 security: try self.workers.security
             ) { self.take($0, incarnation: number, reply: $1) }
             runState.listener = listener
+            self.samples?.connect(listener)
             let port = try listener.listen(on: self.workers.host)
             runState.worker = self.workers.launch(
                 WorkerID(place: 0, incarnation: number),
@@ -478,6 +481,7 @@ final class StreamProgramRun: ManagedRun {
                 ManagerAddress(host: address.host, port: address.port, token: token),
                 reply
             )
+        case .sample(let sample, let watcher): self.samples?.add(sample, for: watcher)
         case .release(let number): self.members.release(number)
         case .span(let span):
             self.state.withLock { $0.spans.note(span) }

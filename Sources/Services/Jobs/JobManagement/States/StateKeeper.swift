@@ -81,7 +81,8 @@ final class StateKeeper: Sendable {
             case .read(let path, let offset, let count):
                 return .bytes(try self.files.openFile(path).read(at: offset, count: count))
             case .copy, .share, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
-                .find, .hasDirectory, .history, .load, .startups, .health, .file, .inspect, .probe, .fitness, .hold:
+                .find, .hasDirectory, .history, .load, .startups, .health, .file, .inspect, .probe, .fitness, .hold,
+                .sample:
                 return .problem("the request is not a file request")
             }
         } catch {

@@ -19,6 +19,8 @@ package struct BatchDiagnosis: Hashable, Sendable {
         case fewSplits(operator: String, count: Int64)
         case rejectedRecords(Int64)
         case retrying(String)
+        /// The text names the function and line that take the most time.
+        case slowFunction(String)
         case noProblems
     }
 
@@ -35,8 +37,9 @@ package struct BatchDiagnosis: Hashable, Sendable {
 
     package init(_ status: BatchStatus) {
         var found: [Verdict] = status.retryProblem.map { [.retrying($0)] } ?? []
+        let functions: [Verdict] = status.slowFunction.map { [.slowFunction($0)] } ?? []
         guard status.inputRecords > 0 || status.rejectedRecords > 0 else {
-            self.verdicts = found + [.starting]
+            self.verdicts = found + (functions.isEmpty ? [.starting] : functions)
             return
         }
         if status.rejectedRecords > 0 { found.append(.rejectedRecords(status.rejectedRecords)) }
@@ -61,7 +64,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
         let isExplained = found.contains { $0.weight == .warning }
         let limit = isExplained ? [] : Self.limit(of: status)
         let leavesSubtasksIdle = limit.contains { if case .saturated = $0 { false } else { true } }
-        self.verdicts = (found.isEmpty && !leavesSubtasksIdle ? [.noProblems] : found) + limit
+        self.verdicts = (found.isEmpty && !leavesSubtasksIdle ? [.noProblems] : found) + limit + functions
     }
 
     /// Returns whether more workers would speed up the stage that is running.
@@ -85,7 +88,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
     package var weight: HealthWarning.Severity {
         switch self {
         case .noProblems: .none
-        case .starting, .spilling, .serial, .saturated, .fewSplits: .note
+        case .starting, .spilling, .serial, .saturated, .fewSplits, .slowFunction: .note
         case .uneven, .slowInput, .retrying: .warning
         case .rejectedRecords: .problem
         }
@@ -119,7 +122,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
         case .rejectedRecords(let count): StreamDiagnosis.Verdict.text(ofRejected: count, by: [])
-        case .retrying(let reason): reason
+        case .retrying(let reason), .slowFunction(let reason): reason
         case .noProblems: "no problems found"
         }
     }

@@ -43,6 +43,9 @@ package struct BatchStatus: Hashable, Sendable, Codable {
     /// The reason why requests to an external system are being retried.
     package var retryProblem: String?
 
+    /// The function and line that take the most time, if the program's functions take much.
+    package var slowFunction: String?
+
     /// The status of each stage, in stage order.
     package var operators: [OperatorStatus] = []
 

@@ -101,6 +101,7 @@ extension StreamDiagnosis.Verdict {
             case .splitHoldsTime: .watermark
             case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .lag: .slow
             case .windowsOpen, .stopping, .driftLimit, .idleSplits, .noData, .dropsEverything, .noProblems: nil
+            case .slowFunction: nil
             }
         return kind.map { HealthWarning($0, self.weight, self.description) }
     }
@@ -113,7 +114,7 @@ extension BatchDiagnosis.Verdict {
             case .uneven, .slowInput: .slow
             case .retrying: .retrying
             case .rejectedRecords: .rejectedRecords
-            case .starting, .spilling, .serial, .saturated, .fewSplits, .noProblems: nil
+            case .starting, .spilling, .serial, .saturated, .fewSplits, .slowFunction, .noProblems: nil
             }
         return kind.map { HealthWarning($0, self.weight, self.description) }
     }

@@ -1,4 +1,5 @@
 internal import JobPlan
+package import Pieces
 
 /// The decision whether a program can resume from a checkpoint, and which of its state is then lost or in doubt.
 package struct StateComparison {
@@ -6,8 +7,8 @@ package struct StateComparison {
     package struct Side {
         let job: String
 
-        /// The signature of each operator's state.
-        let operators: [String: String]
+        let signatures: StateSignatures
+        var operators: [String: String] { self.signatures.shapes }
         let parallelism: Int
         package var fingerprints: [String: [String: UInt64]]?
 
@@ -18,8 +19,11 @@ package struct StateComparison {
         package var ownerIDs: Set<String> = []
         package var hasDiscardedState = false
 
-        package init(_ job: String, _ operators: [String: String], parallelism: Int) {
-            (self.job, self.operators, self.parallelism) = (job, operators, parallelism)
+        /// The windows that have gained an aggregate, and may still have nulls in its place.
+        package var operatorsWithGaps: Set<String> = []
+
+        package init(_ job: String, _ signatures: StateSignatures, parallelism: Int) {
+            (self.job, self.signatures, self.parallelism) = (job, signatures, parallelism)
         }
     }
 
@@ -28,17 +32,22 @@ package struct StateComparison {
     private let program: Side
     private let allowsDrop: Bool
 
-    /// The signatures of the stored operators, or none if their state is dropped as a whole.
+    /// The signatures of the stored operators after their conversion, or none if their state is dropped as a whole.
     private let usable: [String: String]
 
     /// The operators whose state the program cannot read.
     package let lost: Set<String>
 
+    /// The windows whose state is converted to other aggregates.
+    package let changes: [String: AggregateChange]
+
     package init(_ number: Int64, _ stored: Side, with program: Side, allowsDrop: Bool) {
         (self.number, self.stored, self.program, self.allowsDrop) = (number, stored, program, allowsDrop)
         let isDropped = allowsDrop && stored.hasDiscardedState || stored.job != program.job
-        self.usable = isDropped ? [:] : stored.operators
-        self.lost = Set(stored.operators.filter { isDropped || program.operators[$0.key] != $0.value }.keys)
+        let converted: [String: String] = stored.signatures.shapes(convertedFor: program.signatures)
+        self.changes = isDropped ? [:] : stored.signatures.changes(to: program.signatures)
+        self.usable = isDropped ? [:] : converted
+        self.lost = Set(converted.filter { isDropped || program.operators[$0.key] != $0.value }.keys)
     }
 
     /// Returns the reason why the program must not resume, if there is one.
@@ -57,7 +66,23 @@ package struct StateComparison {
     package func warning(isQuery: Bool) -> String? {
         let changes =
             [self.changedDefinitions, isQuery ? self.addedOperators : nil].compactMap(\.self) + self.removedTimers
+            + self.aggregatedGaps
         return changes.isEmpty ? nil : changes.joined(separator: "; ")
+    }
+
+    private var aggregatedGaps: [String] {
+        let isExtended: Bool = self.program.operators.keys.contains { self.stored.operators[$0] == nil }
+        return self.stored.operatorsWithGaps.subtracting(self.lost).sorted().compactMap { id in
+            guard isExtended, self.program.signatures.aggregates[id]?.feedsAggregate == true else { return nil }
+            return "\(id) has gained an aggregate earlier, and a new operator aggregates its results, so those are "
+                + "partial for any window that was open at that change and is still open"
+        }
+    }
+
+    /// A description of the windows whose aggregates have changed, if there are any.
+    package var note: String? {
+        let texts: [String] = self.changes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value.effect)" }
+        return texts.isEmpty ? nil : "after checkpoint \(self.number), " + texts.joined(separator: "; ")
     }
 
     /// The maximum number of changed definitions that a warning names.
@@ -68,10 +93,12 @@ package struct StateComparison {
         var operators: [String] = []
         var names: Set<String> = []
         for id in self.stored.ownerIDs.subtracting(self.lost).sorted() {
-            let (before, now) = (stored[id] ?? [:], self.program.fingerprints?[id] ?? [:])
-            var changed = Set(before.keys).union(now.keys).filter { before[$0] != now[$0] }
-            let code = (self.program.fingerprints?[CodeFingerprint.owner(id)] ?? [:]).keys
-            changed.formUnion(code.filter { self.hasChanged($0, of: id) })
+            let changed: Set<String> = Self.changedNames(
+                of: id,
+                from: stored,
+                to: self.program.fingerprints ?? [:],
+                hasOtherAggregates: self.changes[id] != nil
+            )
             if !changed.isEmpty { operators.append(id) }
             names.formUnion(changed)
         }
@@ -81,6 +108,21 @@ package struct StateComparison {
         return "\(list)\(rest) changed since checkpoint \(self.number), so the restored state of "
             + "\(operators.joined(separator: ", ")) mixes keys or values from the old and new programs; if that is not "
             + "intended, restore the old definitions or start without the checkpoint"
+    }
+
+    /// Returns the names of the definitions that have changed among those that compute an operator's state.
+    package static func changedNames(
+        of id: String,
+        from stored: [String: [String: UInt64]],
+        to program: [String: [String: UInt64]],
+        hasOtherAggregates: Bool
+    ) -> Set<String> {
+        let owner: String = hasOtherAggregates ? CodeFingerprint.grouping(id) : CodeFingerprint.owner(id)
+        let shared = (program[owner] ?? [:]).filter { name, hash in stored[owner]?[name].map { $0 != hash } ?? false }
+        // Other aggregates have other dependencies, so only those that both programs have can be compared.
+        guard !hasOtherAggregates else { return Set(shared.keys) }
+        let (before, now) = (stored[id] ?? [:], program[id] ?? [:])
+        return Set(before.keys).union(now.keys).filter { before[$0] != now[$0] }.union(shared.keys)
     }
 
     /// Returns whether a hash of an operator's code has changed, or false if the checkpoint does not have that hash.
@@ -111,6 +153,7 @@ package struct StateComparison {
     private func channelMismatch(prefix: String) -> String? {
         let channels = self.stored.channelIDs
         guard !channels.isEmpty else { return nil }
+        let isFed = { (id: String) in channels.contains { $0.hasSuffix("/" + id) } }
         let reason: String
         if self.stored.parallelism != self.program.parallelism {
             reason =
@@ -121,6 +164,8 @@ package struct StateComparison {
                 "holds records for a stage that the program no longer has "
                 + "(\(lost.dropFirst(prefix.count))): undo the change, or drop them with "
                 + "'weir run --allow-drop'"
+        } else if let id = self.changes.keys.sorted().first(where: isFed) {
+            reason = "holds records with the earlier aggregates of \(id): resume the earlier program, and then stop it"
         } else {
             return nil
         }
@@ -142,9 +187,14 @@ package struct StateComparison {
     }
 
     private var operatorMismatch: String? {
-        guard !self.allowsDrop, let list = StateChanges.text(from: self.stored.operators, to: self.program.operators)
+        guard !self.allowsDrop, let list = StateChanges.text(from: self.usable, to: self.program.operators)
         else { return nil }
-        return "the program is incompatible with its stored state: \(list); undo the change, start again without the "
-            + "stored state, or drop that state with 'weir run --allow-drop'"
+        let isOld: Bool = self.lost.contains {
+            self.program.signatures.aggregates[$0] != nil && self.stored.signatures.aggregates[$0] == nil
+        }
+        let upgrade = "; to change only aggregates, first resume the unchanged program with this release on all nodes"
+        let hint: String = self.stored.signatures.refusalHint(for: self.program.signatures)
+        return "the program is incompatible with its stored state: \(list)\(hint); undo the change, start again "
+            + "without the stored state, or drop that state with 'weir run --allow-drop'" + (isOld ? upgrade : "")
     }
 }

@@ -11,6 +11,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .ended, .stopping, .driftLimit, .idleSplits, .noData: .note
         case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .splitHoldsTime, .lag: .warning
         case .retrying: .warning
+        case .slowFunction: .note
         case .notRunning, .sourceUnavailable, .checkpointsFailing, .readingStalled: .problem
         case .sinkUnavailable, .restarting, .lateRecords, .rejectedRecords: .problem
         }
@@ -82,6 +83,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 + (seconds.map { ", about \(Self.span($0 * 1_000)) at the current rate" } ?? "")
         case .dropsEverything(let text), .restarting(let text), .retrying(let text): text
         case .finding(let warning): warning.text
+        case .slowFunction(let text): text
         case .noProblems: "no problems found"
         }
     }

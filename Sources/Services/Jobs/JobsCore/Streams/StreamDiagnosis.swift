@@ -50,6 +50,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case dropsEverything(String)
         /// The stream has reported this warning, for example because the program does not match its records.
         case finding(HealthWarning)
+        /// The text names the function and line that take the most time.
+        case slowFunction(String)
         case noProblems
     }
 
@@ -87,6 +89,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         var notes = status.warnings.filter { $0.severity == .note }.map(Verdict.finding)
         // Files do not report how far behind the stream is.
         if found.isEmpty, status.lagRecords == nil { notes += Self.readingLimit(status) }
+        if status.state == "running", let text = status.slowFunction { notes.append(.slowFunction(text)) }
         self.verdicts = (found.isEmpty ? [.noProblems] : found) + notes
     }
 
@@ -194,14 +197,16 @@ package struct StreamDiagnosis: Hashable, Sendable {
     /// Returns a note if the sources are busy and nothing holds them back, so that reading is the limit.
     private static func readingLimit(_ status: StreamStatus) -> [Verdict] {
         guard let source = status.operators.first, let count = source.subtaskCount, let splits = status.splitCount,
-            status.sourcePressure ?? 0 < self.pressureLimit, source.busiestPercent >= OperatorStatus.saturatedPercent
+            splits > 0, status.sourcePressure ?? 0 < self.pressureLimit,
+            source.busiestPercent >= OperatorStatus.saturatedPercent
         else { return [] }
         let advice =
             splits > count
             ? "more workers or a higher --parallelism should help, up to \(splits) subtasks"
             : "each split is read by one subtask, so more workers will not help unless the input has more than \(splits)"
+        let limit: String = status.slowFunction == nil ? "reading is" : "reading and the functions that follow it are"
         let text =
-            "reading is the limit: a subtask of \(source.name) is busy \(source.busiestPercent) % of the time; \(advice)"
+            "\(limit) the limit: a subtask of \(source.name) is busy \(source.busiestPercent) % of the time; \(advice)"
         return [.finding(HealthWarning(.slow, .note, text))]
     }
 

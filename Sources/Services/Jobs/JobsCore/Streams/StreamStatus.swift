@@ -49,6 +49,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// The joined texts of some ``warnings``, for clients and nodes that do not know that list.
     package var changedDefinitions: String?
 
+    /// The function and line that take the most time, if the program's functions take much.
+    package var slowFunction: String?
+
     /// The time in milliseconds since this run started.
     package var uptime: Int64?
 
@@ -189,7 +192,7 @@ package struct StreamStatus: Hashable, Sendable {
         ("retry-problem", \.retryProblem),
         ("late-cause", \.lateCause),
         ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
-        ("changed-definitions", \.changedDefinitions),
+        ("changed-definitions", \.changedDefinitions), ("slow-function", \.slowFunction),
     ]
 
     private static let numbers: [(name: String, path: any NumberPath)] = {

@@ -1,4 +1,5 @@
 package import JobsCore
+package import Pieces
 
 /// The values that a manifest stores in its sections.
 extension CheckpointManifest {
@@ -22,6 +23,39 @@ extension CheckpointManifest {
                 names.enumerated().map { [subject, String($0), $1] }
             }
         }
+    }
+
+    /// The aggregates of each window that can gain or lose some.
+    ///
+    /// Row 0 of an operator is its frame. The text of a row is its places, with commas between them, and then its name.
+    package var aggregateShapes: [String: AggregateShape] {
+        get {
+            Dictionary(grouping: self[.aggregates]) { $0[0] }.mapValues { rows in
+                let parts = rows.sorted { Int($0[1]) ?? 0 < Int($1[1]) ?? 0 }.map { row in
+                    let places: Substring = row[2].prefix { $0 != " " }
+                    return AggregateShape.Aggregate(
+                        String(row[2].dropFirst(places.count + 1)),
+                        places: places.split(separator: ",").compactMap { Int($0) }
+                    )
+                }
+                return AggregateShape(frame: parts[0].name, places: parts[0].places, aggregates: Array(parts[1...]))
+            }
+        }
+        set {
+            self[.aggregates] = newValue.sorted { $0.key < $1.key }.flatMap { id, shape in
+                ([AggregateShape.Aggregate(shape.frame, places: shape.places)] + shape.aggregates).enumerated().map {
+                    [id, String($0), $1.places.map { String($0) }.joined(separator: ",") + " " + $1.name]
+                }
+            }
+        }
+    }
+
+    package var signatures: StateSignatures { StateSignatures(self.operators, aggregates: self.aggregateShapes) }
+
+    /// The windows whose states include their gaps (``AggregateChange``), which earlier releases cannot read.
+    package var operatorsWithGaps: Set<String> {
+        get { Set(self[.gaps].map { $0[0] }) }
+        set { self[.gaps] = newValue.sorted().map { [$0] } }
     }
 
     /// Whether the stream has discarded the state of its queries, because its input ended or it was drained.

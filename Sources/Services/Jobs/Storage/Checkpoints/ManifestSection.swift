@@ -15,6 +15,8 @@ struct ManifestSection: Hashable, Sendable {
     static let view = Self(name: "view", version: 1, need: .required)
     static let discarded = Self(name: "discarded", version: 1, need: .required)
     static let keptOutput = Self(name: "kept-output", version: 1, need: .required)
+    static let gaps = Self(name: "gaps", version: 1, need: .required)
+    static let aggregates = Self(name: "aggregates", version: 1, need: .ignorable)
     static let forgotten = Self(name: "forgotten", version: 1, need: .ignorable)
     static let warnings = Self(name: "warnings", version: 1, need: .ignorable)
     static let recordCheck = Self(name: "record-check", version: 1, need: .ignorable)
@@ -27,6 +29,8 @@ struct ManifestSection: Hashable, Sendable {
         .view: [.text, .number],
         .discarded: [],
         .keptOutput: [.text, .number, .number, .number, .number, .number],
+        .gaps: [.text],
+        .aggregates: [.text, .number, .text],
         .forgotten: [],
         .warnings: [.text],
         .recordCheck: [.number, .number],

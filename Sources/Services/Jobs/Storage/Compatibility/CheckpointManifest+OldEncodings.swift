@@ -1,7 +1,7 @@
 internal import JobsCore
 
 extension ManifestSection {
-    private static let amongStages: [Self] = [.ledger, .layouts, .view, .discarded, .forgotten]
+    private static let amongStages: [Self] = [.ledger, .layouts, .view, .discarded, .forgotten, .aggregates]
     private static let amongCounts: [Self] = [.warnings, .recordCheck, .outputEnds]
 
     var hasOldEncoding: Bool { Self.amongStages.contains(self) || Self.amongCounts.contains(self) }
@@ -10,6 +10,7 @@ extension ManifestSection {
         switch self {
         case .ledger: (row[0], 0)
         case .layouts: ((["(layout)"] + row).joined(separator: "\t"), Int64(row[1]) ?? 0)
+        case .aggregates: ((["(aggregate)"] + row).joined(separator: "\t"), Int64(row[1]) ?? 0)
         case .view: (row[0], Int64(row[1]) ?? 0)
         case .discarded: ("(finished)", .max)
         case .forgotten: ("(forgotten)", 0)
@@ -23,6 +24,7 @@ extension ManifestSection {
         let parts = name.split(separator: "\t", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
         return switch parts[0] {
         case "(layout)": (.layouts, Array(parts.dropFirst()))
+        case "(aggregate)": (.aggregates, Array(parts.dropFirst()))
         case "(finished)": (.discarded, [])
         case "(forgotten)": (.forgotten, [])
         default: nil

@@ -14,8 +14,9 @@ package struct MessageSections {
         static let retry = Self(name: "retry")
         static let warning = Self(name: "warning")
         static let frontier = Self(name: "frontier")
+        static let profile = Self(name: "profile")
         static let notices = Self(name: "notices", isRequired: true)
-        static let known: Set<Self> = [.failure, .retry, .warning, .frontier, .notices]
+        static let known: Set<Self> = [.failure, .retry, .warning, .frontier, .profile, .notices]
     }
 
     /// The first byte of a message with sections, which is not the tag of any message.

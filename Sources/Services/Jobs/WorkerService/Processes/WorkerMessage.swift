@@ -125,6 +125,8 @@ package enum WorkerMessage: Hashable, Sendable {
         case warning(HealthWarning)
         /// The next failure is an outage, which only a worker that sends no sections announces.
         case outage(String)
+        /// The time in the job's functions by source offset, which only a worker that sends sections reports.
+        case profile([Int: Int])
     }
 }
 

@@ -122,6 +122,7 @@ package final class WorkerSession: Sendable {
 
     /// The interval between metrics reports.
     private static let metricsPeriodMilliseconds: Int64 = 100
+    private static let profilePeriodMilliseconds: Int64 = 1_000
 
     /// The timeout for the other workers of a region to connect to this one.
     private static let connectMilliseconds: Int64 = 20_000
@@ -245,7 +246,7 @@ package final class WorkerSession: Sendable {
             var found: [StoredOutput] = []
             switch try prepare(description) {
             case .job(var prepared):
-                prepared.work.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                self.forward(prepared.work.warnings)
                 prepared.messageWarnings?.deliver { [weak self] in self?.send(.note($0)) }
                 let sinks = prepared.work.sinks.enumerated().map { [relayed = prepared.relayedSinks] index, sink in
                     relayed.contains(index) || description.sinkTickets[index] == nil
@@ -258,7 +259,7 @@ package final class WorkerSession: Sendable {
                     state.regions = WorkerRegions(prepared, threadCount: prepared.threadCount, manager: link)
                 }
             case .stream(let prepared):
-                prepared.stream.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                self.forward(prepared.stream.warnings)
                 prepared.messageWarnings?.deliver { [weak self] in
                     self?.send(.notice(.warning(HealthWarning(.other, .note, $0))))
                 }
@@ -270,6 +271,18 @@ package final class WorkerSession: Sendable {
             self.send(.ready(found))
         } catch {
             self.send(.refused(error.reason))
+        }
+    }
+
+    /// Sends the warnings about a job's data and the profile of its functions to the manager.
+    private func forward(_ warnings: DataWarnings?) {
+        guard let warnings else { return }
+        warnings.forward { [weak self] in self?.send(.note($0)) }
+        let sent = Mutex<FunctionProfile.Loads>([:])
+        self.transport.every(milliseconds: Self.metricsPeriodMilliseconds) { warnings.profile.sample() }
+        self.transport.every(milliseconds: Self.profilePeriodMilliseconds) { [weak self] in
+            let loads: FunctionProfile.Loads = warnings.profile.loads
+            if sent.withLock({ exchange(&$0, with: loads) }) != loads { self?.send(.notice(.profile(loads))) }
         }
     }
 

@@ -1,5 +1,6 @@
 internal import ConnectorKit
-internal import Engine
+package import Engine
+package import Pieces
 package import Storage
 
 /// A verified checkpoint to restore from.
@@ -200,6 +201,31 @@ extension CheckpointError {
 }
 
 extension RestoredState {
-    /// The layouts of the sinks, unless the groups that determined them have been dropped.
-    package var sinkLayouts: [String: [String]] { self.lost.isEmpty ? self.manifest.sinkLayouts : [:] }
+    /// Returns the layouts of the sinks, unless the windows that determined them have been dropped or changed.
+    package func sinkLayouts(for stream: CompiledStream) -> [String: [String]] {
+        let shapes: [String: String] = stream.operatorShapes
+        let isSame: Bool =
+            self.manifest.operators.allSatisfy { shapes[$0.key] == $0.value }
+            && self.manifest.signatures.changes(to: stream.signatures).isEmpty
+        return self.lost.isEmpty && isSame ? self.manifest.sinkLayouts : [:]
+    }
+
+    /// Returns how the windows that have or had other aggregates are restored, by their operator IDs.
+    package func aggregates(of stream: CompiledStream) -> [String: RestoredAggregates] {
+        var restored: [String: RestoredAggregates] = [:]
+        for id in self.manifest.operatorsWithGaps { restored[id, default: RestoredAggregates()].hadGaps = true }
+        for (id, change) in self.manifest.signatures.changes(to: stream.signatures) {
+            restored[id, default: RestoredAggregates()].change = change
+        }
+        return restored.filter { !self.lost.contains($0.key) }
+    }
+
+    /// Returns the windows that store their gaps from now on.
+    package func operatorsWithGaps(in stream: CompiledStream) -> Set<String> {
+        Set(self.aggregates(of: stream).filter(\.value.hasGaps).keys)
+    }
+}
+
+extension CompiledStream {
+    package var signatures: StateSignatures { StateSignatures(self.operatorShapes, aggregates: self.aggregateShapes) }
 }

@@ -119,14 +119,17 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     private let nonFinal: NonFinalCheckpoint
     private var lastCheckpoint: Int64 = .min
+    private let tap: RecordTap
 
     init(
         _ stage: consuming KeyedStage,
         _ restoring: RestoringKeys?,
         _ output: any KeyedOutput,
-        _ nonFinal: NonFinalCheckpoint
+        _ nonFinal: NonFinalCheckpoint,
+        tap: RecordTap = RecordTap()
     ) {
         self.nonFinal = nonFinal
+        self.tap = tap
         self.stage = stage
         self.restoring = restoring
         self.output = output
@@ -150,6 +153,7 @@ struct KeyedOperator: StageOperator, ~Copyable {
         case .timed(let batch, _):
             guard let records = FormattedRecords(batch) else { return self.stage.receive(batch) }
             self.stage.takenCount += batch.rowCount
+            self.tap.offer(records)
             try self.output.write(records)
         case .time(let watermark):
             self.stage.advance(to: watermark)
@@ -177,6 +181,7 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     private mutating func takeEmitted() throws(EngineError) {
         guard self.stage.emitted.count > 0 else { return }
+        self.tap.offer(self.stage.emitted)
         try self.output.begin(self.stage.emitted)
         try self.stepRecords()
     }

@@ -20,6 +20,7 @@ package final class StreamCounters: Sendable {
     let perSubtask: Mutex<[PerSubtask]>
     package let ledger = RecordLedger()
     package let coverage = InputCoverage()
+    package let taps = StreamTaps()
 
     /// The subtasks that are blocked by a downstream subtask or a sink.
     let blocked = Mutex<Set<StreamSubtaskID>>([])

@@ -1,4 +1,5 @@
 package import Engine
+package import JobsCore
 
 /// An executor that runs the subtasks of a stream on the threads of one or more processes.
 ///
@@ -24,6 +25,9 @@ package protocol StreamExecution: Sendable {
     /// The lowest event time of the splits that have unread records, or the maximum value if none has.
     var unreadTime: Int64 { get }
 
+    /// Asks the other processes for their sampled records, which are added to those of this process when they arrive.
+    func requestSample(_ request: SampleRequest)
+
     /// Makes every subtask abort at its next step.
     func cancelAll()
 
@@ -35,5 +39,6 @@ package protocol StreamExecution: Sendable {
 }
 
 extension StreamExecution {
+    package func requestSample(_ request: SampleRequest) {}
     package func close() {}
 }

@@ -79,6 +79,7 @@ extension StreamWorker {
             deadLetters: deadLetters
         )
         self.prepare(&stage, on: self.stream.graph.outputs(of: .source(number))[0])
+        stage.tap = self.counters.taps[self.stream.graph.sources[number].name]
         for (side, block) in stage.sideBlocks.enumerated() {
             let content = self.stream.content(ofSide: side)
             try outlets.add(.side(sides[side].name), to: sides[side].sink, block, content, number: index)
@@ -185,19 +186,32 @@ extension StreamWorker {
         return forms.contains(.messages) ? .messages : .lines
     }
 
+    func makeWriters(_ subtask: Int) -> SinkWriters { SinkWriters(self.wakeup(subtask), taps: self.counters.taps) }
+
+    func tap(of stage: Int) -> RecordTap { self.counters.taps[self.stream.graph.stages[stage].name] }
+
     /// Adds the writer for an edge that leads to a sink.
     ///
-    /// Several edges can lead to one sink, and each has its own writer numbers.
+    /// Several edges can lead to one sink, and each has its own writer numbers. `stageTap` is the tap of a stage that
+    /// writes directly to the block.
     func addWriter(
         of edge: Int,
         _ index: Int,
         _ block: OutputBlock,
+        alsoTo stageTap: RecordTap? = nil,
         to outlets: inout SinkWriters
     ) throws(ConnectorError) {
         guard let (name, sink) = self.sink(of: edge) else { preconditionFailure("the edge must lead to a sink") }
         let port = self.stream.graph.inputs(of: self.stream.graph.edges[edge].consumer).count { $0 < edge }
         let content = self.stream.content(ofSide: self.stream.side(of: edge))
-        try outlets.add(name, to: sink, block, content, number: port * self.stream.parallelism + index, isOutput: true)
+        var taps = BlockTaps(taps: [])
+        // A query's sink may have a binary format, so its last stage offers the rows instead.
+        if !self.stream.graph.edges[edge].isExternal {
+            let form: TappedRecord.Form = self.stream.tappedForm(ofSide: self.stream.side(of: edge))
+            taps = BlockTaps(taps: [self.counters.taps[name.tapName], stageTap].compactMap(\.self), form: form)
+        }
+        let number: Int = port * self.stream.parallelism + index
+        try outlets.add(name, to: sink, block, content, number: number, isOutput: true, taps: taps)
     }
 
     /// Creates the consumer for a stage's records, which feeds all of the stage's non-external outgoing edges.

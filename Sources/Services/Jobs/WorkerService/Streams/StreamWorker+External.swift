@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import Pieces
 
 /// Methods that create the subtasks of external sources and stages.
 extension StreamWorker {
@@ -18,8 +19,9 @@ extension StreamWorker {
         let graph = self.stream.graph
         guard graph.sources[number].isExternal else { return nil }
         let channel = ExternalChannel(sentWatermark: self.sentWatermark(on: graph.outputs(of: .source(number))[0]))
+        let tap: RecordTap = self.counters.taps[graph.sources[number].name]
         return ExternalSourceStage(
-            try self.external.makeSource(number, subtask: index, channel: channel),
+            try self.external.makeSource(number, subtask: index, channel: channel, tap: tap),
             channel: channel,
             order: self.stream.order(of: number),
             onError: graph.sources[number].settings.onError,
@@ -29,11 +31,11 @@ extension StreamWorker {
 
     func makeExternal(_ number: Int, _ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
         let edges = self.stream.graph.outputs(of: .stage(number))
-        var outlets = SinkWriters(self.wakeup(index))
+        var outlets = self.makeWriters(index)
         var outputs = ExternalOutputs()
         var channels: [ExternalOutput] = []
         var functions: (any KeyedOutput)?
-        outputs.deadLetters = self.stream.makeDeadLetters()
+        (outputs.deadLetters, outputs.tap) = (self.stream.makeDeadLetters(), self.tap(of: number))
         do throws(ConnectorError) {
             try self.addDeadLetters(outputs.deadLetters, of: number, index, to: &outlets)
             for edge in edges where self.stream.graph.edges[edge].isExternal {
@@ -54,8 +56,9 @@ extension StreamWorker {
         } catch {
             throw .connector(error)
         }
+        let aggregates = self.stream.operatorID(of: number).flatMap { self.aggregates[$0] } ?? RestoredAggregates()
         var stage = ExternalStage(
-            try self.external.makeOperator(number, subtask: index, outputs: outputs),
+            try self.external.makeOperator(number, subtask: index, outputs: outputs, aggregates: aggregates),
             outputs: channels + (functions.map { [$0] } ?? []),
             emitted: outputs.records
         )

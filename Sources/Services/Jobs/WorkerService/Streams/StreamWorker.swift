@@ -3,6 +3,7 @@ package import Engine
 package import Environment
 internal import JobPlan
 package import JobsCore
+internal import Pieces
 internal import Platform
 internal import Storage
 
@@ -109,9 +110,10 @@ package struct StreamStart: Sendable {
 package final class StreamWorker: StreamExecution {
     let stream: CompiledStream
     let endpoints: StreamEndpoints
-    private let counters: StreamCounters
+    let counters: StreamCounters
     private let report: any StreamReport
     let begin: StreamStart
+    let aggregates: [String: RestoredAggregates]
     private let threads: SubtaskThreads
     private let mailboxes: [Mailbox<StreamMessageToSource>]
 
@@ -146,7 +148,8 @@ package final class StreamWorker: StreamExecution {
         let share = share ?? StreamShare(parallelism: stream.parallelism, processCount: 1, place: 0)
         let threads = SubtaskThreads(count: share.subtasks.count, name: "weir-stream", isPinned: !isShared)
         let wakeups = threads.wakeups
-        self.stream = stream
+        self.stream = CompiledStream(stream, withGapsIn: begin.state?.operatorsWithGaps(in: stream) ?? [])
+        self.aggregates = begin.state?.aggregates(of: stream) ?? [:]
         self.endpoints = endpoints
         self.begin = begin
         self.counters = counters
@@ -267,7 +270,7 @@ package final class StreamWorker: StreamExecution {
     }
 
     private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> StreamSourceSubtask {
-        var outlets = SinkWriters(self.wakeup(index))
+        var outlets = self.makeWriters(index)
         var feeds: [SourceFeed] = []
         let readers = self.makeTransactionalReaders(index)
         let deadLetters = self.stream.makeDeadLetters()
@@ -317,7 +320,7 @@ package final class StreamWorker: StreamExecution {
             SystemWallClock().millisecondsSince1970
         }
         let restoring = try self.restore(&stage, number, index)
-        var outlets = SinkWriters(self.wakeup(index))
+        var outlets = self.makeWriters(index)
         let output: any KeyedOutput
         do {
             if self.stream.alerts(in: number) { try self.addAlerts(stage.alerts, of: number, index, to: &outlets) }
@@ -326,7 +329,8 @@ package final class StreamWorker: StreamExecution {
         } catch {
             throw .connector(error)
         }
-        return self.makeSubtask(number, index, KeyedOperator(stage, restoring, output, self.nonFinal), outlets)
+        let operation = KeyedOperator(stage, restoring, output, self.nonFinal, tap: self.tap(of: number))
+        return self.makeSubtask(number, index, operation, outlets)
     }
 
     private func makeWindows(
@@ -343,11 +347,11 @@ package final class StreamWorker: StreamExecution {
         )
         try self.restore(&stage, number, index)
         let window = self.stream.graph.stages[number].window
-        var outlets = SinkWriters(self.wakeup(index))
+        var outlets = self.makeWriters(index)
         var output: (any KeyedOutput)?
         do {
             if let edge = self.stream.graph.directOutput(of: number) {
-                try self.addWriter(of: edge, index, stage.output, to: &outlets)
+                try self.addWriter(of: edge, index, stage.output, alsoTo: self.tap(of: number), to: &outlets)
             } else {
                 output = try self.makeOutput(of: number, index, tables, stage.deadLetters, &outlets)
             }
@@ -358,14 +362,15 @@ package final class StreamWorker: StreamExecution {
                 let earlier = self.stream.graph.stages[..<number].count { $0.window != nil }
                 try outlets.add(.late, to: sink, stage.late, number: earlier * self.stream.parallelism + index)
             } else {
-                outlets.discard(stage.late)
+                outlets.discard(stage.late, of: .late)
             }
             try self.addDeadLetters(stage.deadLetters, of: number, index, to: &outlets)
         } catch {
             throw .connector(error)
         }
         guard let output, let emitted = stage.emitted else { return self.makeSubtask(number, index, stage, outlets) }
-        let forwarding = WindowOperator(stage, emitted, output, holdsTime: window?.specification == .global)
+        let holdsTime: Bool = window?.specification == .global
+        let forwarding = WindowOperator(stage, emitted, output, holdsTime: holdsTime, tap: self.tap(of: number))
         return self.makeSubtask(number, index, forwarding, outlets)
     }
 
@@ -408,6 +413,7 @@ package final class StreamWorker: StreamExecution {
     private func restore(_ stage: inout WindowStage, _ number: Int, _ index: Int) throws(EngineError) {
         guard let state = self.begin.state, let id = self.stream.operatorID(of: number) else { return }
         let parallelism = self.stream.parallelism
+        if let aggregates = self.aggregates[id] { try stage.expect(aggregates) }
         if let awaited = state.awaited(id, subtask: index),
             try stage.restore(awaited.pieces, lazilyFrom: awaited, isShared: state.keepsPieces)
         {

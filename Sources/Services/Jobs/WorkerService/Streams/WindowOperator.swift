@@ -8,6 +8,7 @@ struct WindowOperator: StageOperator, ~Copyable {
     private var stage: WindowStage
     private let emitted: EmittedRecords
     private let output: any KeyedOutput
+    private let tap: RecordTap
 
     /// Whether only the final watermark is forwarded, because the results of a global window can have any event time.
     private let holdsTime: Bool
@@ -21,8 +22,15 @@ struct WindowOperator: StageOperator, ~Copyable {
     private var isTimePending = false
     private var isIdle = false
 
-    init(_ stage: consuming WindowStage, _ emitted: EmittedRecords, _ output: any KeyedOutput, holdsTime: Bool) {
+    init(
+        _ stage: consuming WindowStage,
+        _ emitted: EmittedRecords,
+        _ output: any KeyedOutput,
+        holdsTime: Bool,
+        tap: RecordTap
+    ) {
         self.stage = stage
+        self.tap = tap
         self.emitted = emitted
         self.output = output
         self.holdsTime = holdsTime
@@ -44,7 +52,10 @@ struct WindowOperator: StageOperator, ~Copyable {
 
     mutating func step() throws(EngineError) -> Bool {
         if self.emitted.count > 0 {
-            if !self.hasOpenRecords { try self.output.begin(self.emitted) }
+            if !self.hasOpenRecords {
+                self.tap.offer(self.emitted)
+                try self.output.begin(self.emitted)
+            }
             self.hasOpenRecords = try self.output.step()
             if !self.hasOpenRecords { self.emitted.removeAll() }
             return true

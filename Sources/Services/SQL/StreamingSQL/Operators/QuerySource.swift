@@ -18,6 +18,7 @@ final class QuerySource: ExternalSource {
     /// A separate decoder for the first record of each file, so that decoding of the current block is not affected.
     private let probe: ChangeDecoder
     private let edge: OutgoingEdge
+    private let tap: RowTap
     /// The evaluator for the event-time expression, or nil if the table has no watermark.
     private let time: Evaluator?
     private let requiresTime: Bool
@@ -50,12 +51,14 @@ final class QuerySource: ExternalSource {
         fields: [Int],
         isVersioned: Bool,
         edge: OutgoingEdge,
+        tap: RecordTap,
         errors: QueryErrors
     ) throws(QueryError) {
         self.decoder = try table.makeDecoder(fields: fields)
         self.probe = try table.makeDecoder(fields: fields)
         self.versionKeys = isVersioned ? table.streaming.primaryKey.compactMap(fields.firstIndex) : nil
         self.edge = edge
+        self.tap = RowTap(tap: tap, fields: fields.map { table.fields[$0] })
         self.errors = errors
         self.skipsErrors = table.onError != .fail
         // A deletion carries only its key.
@@ -160,6 +163,7 @@ final class QuerySource: ExternalSource {
         if changes.count > 0, records.rows[0] < self.firstRecord {
             keep((0..<changes.count).filter { records.rows[$0] >= self.firstRecord })
         }
+        self.tap.offer(changes)
         var times: Column?
         if let time, changes.count > 0 {
             times = try? time.evaluate(changes.rows)[0]

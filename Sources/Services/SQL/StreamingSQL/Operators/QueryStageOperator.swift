@@ -43,6 +43,9 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     private let intake: RecordIntake?
     /// The function that passes rows to the destination of a sink stage.
     private let write: ((ChangeBatch) throws(QueryError) -> Void)?
+    private let tap: RowTap
+    /// Whether the tap sees the input, because the stage stores the rows of a view and emits none.
+    private let tapsInput: Bool
     private let flushesOnTicks: Bool
     let isPrompt: Bool
     private let errors: QueryErrors
@@ -69,6 +72,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         failures: FailedRows,
         intake: RecordIntake?,
         write: ((ChangeBatch) throws(QueryError) -> Void)?,
+        tap: (rows: RowTap, isOfInput: Bool),
         flushesOnTicks: Bool,
         isPrompt: Bool,
         reachBarrier: ((Int64) -> Void)?,
@@ -82,7 +86,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.edges = edges
         self.failures = failures
         self.intake = intake
-        self.write = write
+        (self.write, self.tap, self.tapsInput) = (write, tap.rows, tap.isOfInput)
         self.isPrompt = isPrompt
         (self.flushesOnTicks, self.reachBarrier) = (flushesOnTicks, reachBarrier)
         self.errors = errors
@@ -96,6 +100,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
             try ChannelBatch.changes(in: batch, port.storages)
         }
         self.receivedCount += changes.count
+        if self.tapsInput { self.tap.offer(changes) }
         if self.readsClock { self.requests.append(.expire) }
         self.requests.append(.take(changes, input: port.input))
     }
@@ -168,6 +173,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
             return
         }
         guard changes.count > 0 else { return }
+        if !self.tapsInput { self.tap.offer(changes) }
         try self.write?(changes)
         var failed: Set<Int> = []
         for edge in self.edges {

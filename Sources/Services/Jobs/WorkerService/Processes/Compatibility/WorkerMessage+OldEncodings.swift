@@ -11,6 +11,7 @@ extension WorkerMessage.Notice {
         case .retrying(let reason): Self.retryPrefix + reason
         case .warning(let warning): Self.warningPrefix + warning.line
         case .outage(let cause): ProgramNotice.outage(cause).text
+        case .profile: ""
         }
     }
 
@@ -31,6 +32,7 @@ extension WorkerMessage.Notice {
 
 extension WorkerMessage {
     var oldMessages: [WorkerMessage] {
+        if case .notice(.profile) = self { return [] }
         guard case .stream(.failed(_, let failure)) = self, failure.isOutage else { return [self] }
         return [.notice(.outage(failure.message)), self]
     }

@@ -72,10 +72,12 @@ package enum ProgramCommand: Hashable, Sendable {
     case batchCapacity(workerCount: Int, machineCount: Int)
     /// The least interval between early checkpoints in milliseconds; it requires ``JobCatalog/sectionsVersion``.
     case pace(UInt32)
+    /// Reply with the sampled records; it requires ``JobCatalog/sectionsVersion``.
+    case sample(SampleRequest)
 
     private enum Tag: UInt8 {
         case run = 1
-        case stored, stop, alive, workerEnded, trace, stream, catchUp, placed, batchCapacity, pace
+        case stored, stop, alive, workerEnded, trace, stream, catchUp, placed, batchCapacity, pace, sample
     }
 
     package var bytes: [UInt8] {
@@ -108,6 +110,9 @@ package enum ProgramCommand: Hashable, Sendable {
         case .pace(let interval):
             writer.write(Tag.pace.rawValue)
             writer.write(interval)
+        case .sample(let request):
+            writer.write(Tag.sample.rawValue)
+            request.write(to: &writer)
         case .stop: writer.write(Tag.stop.rawValue)
         case .alive: writer.write(Tag.alive.rawValue)
         case .workerEnded(let number, let how):
@@ -134,6 +139,7 @@ package enum ProgramCommand: Hashable, Sendable {
                 machineCount: try reader.readCount(limit: limit)
             )
         case .pace: self = .pace(try reader.read())
+        case .sample: self = .sample(try SampleRequest(from: &reader))
         case .stop: self = .stop
         case .alive: self = .alive
         case .workerEnded: self = .workerEnded(try reader.read(), how: try reader.readText())
@@ -173,10 +179,12 @@ package enum ProgramEvent: Hashable, Sendable {
     case span(RecordedSpan)
     /// The stream of a ``StreamRequest`` has ended without a failure.
     case streamEnded(UInt64, detail: String)
+    /// The reply to a ``SampleRequest``.
+    case sample(StageSample, watcher: UInt64)
 
     private enum Tag: UInt8 {
         case join = 1
-        case published, progress, ended, request, release, span, streamEnded, publishedShares, reading
+        case published, progress, ended, request, release, span, streamEnded, publishedShares, reading, sample
     }
 
     /// The protocol version, which increases with every change to a message.
@@ -225,6 +233,10 @@ package enum ProgramEvent: Hashable, Sendable {
             writer.write(Tag.streamEnded.rawValue)
             writer.write(number)
             writer.write(detail)
+        case .sample(let sample, let watcher):
+            writer.write(Tag.sample.rawValue)
+            sample.write(to: &writer)
+            writer.write(watcher)
         case .release(let number):
             writer.write(Tag.release.rawValue)
             writer.write(number)
@@ -264,6 +276,7 @@ package enum ProgramEvent: Hashable, Sendable {
                 JobToken(high: try reader.read(), low: try reader.read())
             )
         case .streamEnded: self = .streamEnded(try reader.read(), detail: try reader.readText())
+        case .sample: self = .sample(try StageSample(from: &reader), watcher: try reader.read())
         case .release: self = .release(try reader.read())
         case .span: self = .span(try RecordedSpan(from: &reader))
         case nil: throw .invalid("the kind of message", offset: 0)

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import CoreTypes
 package import Engine
 internal import Environment
-internal import JobsCore
+package import JobsCore
 internal import Locks
 internal import NIOCore
 internal import Platform
@@ -252,6 +252,11 @@ package final class DistributedStream: StreamExecution {
         self.sendAll(.unalign(checkpoint))
     }
 
+    package func requestSample(_ request: SampleRequest) {
+        let places: [Int] = self.state.withLock { $0.members.filter { $0.value.readiness == .begun }.map(\.key) }
+        for place in places { self.send(.sample(request), to: place) }
+    }
+
     package var unreadTime: Int64 { self.local.unreadTime }
 
     package func cancelAll() {
@@ -287,6 +292,7 @@ package final class DistributedStream: StreamExecution {
         case .note(let text): self.events.note("worker \(worker.place): \(text)")
         case .notice(.retrying(let reason)): RetryBoard.process.report(reason)
         case .notice(.warning(let warning)): self.events.warn(warning)
+        case .notice(.profile(let loads)): self.stream.warnings?.profile.accept(loads, of: worker.place)
         case .notice(.outage): self.state.withLock { $0.members[worker.place]?.hasOutage = true }
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
@@ -326,6 +332,7 @@ package final class DistributedStream: StreamExecution {
             self.state.withLock { $0.members[place]?.server }?.add(number, request)
         case .lost(let reason): self.lose(reason)
         case .answer(let number, let answer): self.settings.sharing?.calls.take(answer, to: number)
+        case .sample(let sample, let watcher): self.counters.taps.add(sample, for: watcher)
         case .output(let sink, let span): self.settings.sharing?.noteOutput(sink, span)
         }
     }

@@ -136,6 +136,7 @@ final class StreamMember: Sendable {
         case .encode(let request): self.states.encode(request)
         case .stateTaken(let byteCount): self.states.take(byteCount: byteCount)
         case .reply(let number, let reply): self.requests.take(reply, to: number)
+        case .sample(let request): self.send(.sample(self.counters.taps.poll(request), watcher: request.watcher))
         case .wake(let writer): self.relay.wake(writer)
         case .cancel:
             self.prepared.output?.noteStop(isCancelled: true)
@@ -195,7 +196,7 @@ final class StreamMember: Sendable {
         }
         let holdsOutput = opening.sharing?.sinks.contains { $0.outbox != nil } == true
         let share = try files.map { try MemberShare($0, restored: start.state?.store, holdsOutput: holdsOutput) }
-        self.prepared.stream.warnings?.layouts.restore(start.state?.sinkLayouts ?? [:])
+        self.prepared.stream.warnings?.layouts.restore(start.state?.sinkLayouts(for: self.prepared.stream) ?? [:])
         let worker = StreamWorker(
             stream: self.prepared.stream,
             endpoints: try self.endpoints(opening, files),
@@ -261,6 +262,7 @@ final class StreamMember: Sendable {
 
     /// Sends the metrics to the manager if they have changed.
     func sendMetrics() {
+        self.counters.taps.expire()
         self.state.withLock { state in
             guard let worker = state.worker else { return }
             for (sink, span) in self.prepared.output?.takeSpans() ?? [] { self.send(.output(sink, span)) }

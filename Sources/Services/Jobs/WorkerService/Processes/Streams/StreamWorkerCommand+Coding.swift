@@ -7,7 +7,7 @@ extension StreamWorkerCommand {
     private enum Tag: UInt8 {
         case open = 1
         case begin, post, settle, unalign, alignSources, encode, stateTaken, reply, wake, cancel, openSharing, call,
-            placed
+            placed, sample
     }
 
     func write(to writer: inout MessageWriter) {
@@ -56,6 +56,9 @@ extension StreamWorkerCommand {
         case .wake(let number):
             writer.write(Tag.wake.rawValue)
             writer.write(Int64(number))
+        case .sample(let request):
+            writer.write(Tag.sample.rawValue)
+            request.write(to: &writer)
         case .cancel: writer.write(Tag.cancel.rawValue)
         }
     }
@@ -90,6 +93,7 @@ extension StreamWorkerCommand {
         case .stateTaken: self = .stateTaken(try reader.readCount())
         case .reply: self = .reply(try reader.read(), try StreamWorkerReply(from: &reader))
         case .wake: self = .wake(writer: try reader.readCount())
+        case .sample: self = .sample(try SampleRequest(from: &reader))
         case .cancel: self = .cancel
         case nil: throw .invalid("the kind of command", offset: reader.position)
         }

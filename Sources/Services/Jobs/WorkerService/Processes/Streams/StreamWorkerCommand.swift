@@ -26,6 +26,8 @@ package enum StreamWorkerCommand: Hashable, Sendable {
     case call(UInt64, MemberCall)
     /// The shares of the newest checkpoint are on the same nodes as those of this one.
     case placed(StreamCheckpoint)
+    /// Reply with the sampled records; it requires ``JobCatalog/sectionsVersion``.
+    case sample(SampleRequest)
     case cancel
 }
 

@@ -10,7 +10,7 @@ extension StreamWorkerEvent {
         case snapshot, finished, failed, cancelled, metrics, state, stateEnd, ask, lost
         /// A snapshot that is followed by the absorbed pieces of each of its pieces.
         case absorbingSnapshot
-        case answer, output
+        case answer, output, sample
     }
 
     func write(to writer: inout MessageWriter) {
@@ -55,6 +55,10 @@ extension StreamWorkerEvent {
             writer.write(Tag.output.rawValue)
             writer.write(sink.rawValue)
             span.write(to: &writer)
+        case .sample(let sample, let watcher):
+            writer.write(Tag.sample.rawValue)
+            sample.write(to: &writer)
+            writer.write(watcher)
         }
     }
 
@@ -97,6 +101,7 @@ extension StreamWorkerEvent {
         case .ask: self = .ask(try reader.read(), try StreamWorkerRequest(from: &reader))
         case .answer: self = .answer(try reader.read(), try MemberAnswer(from: &reader))
         case .output: self = .output(try WrittenOutput.Sink(from: &reader), try OutputSpan(from: &reader))
+        case .sample: self = .sample(try StageSample(from: &reader), watcher: try reader.read())
         case .lost: self = .lost(try reader.readText())
         case nil: throw .invalid("the kind of event", offset: reader.position)
         }

@@ -25,6 +25,7 @@ package enum StreamWorkerEvent: Hashable, Sendable {
     case lost(String)
     case answer(UInt64, MemberAnswer)
     case output(WrittenOutput.Sink, OutputSpan)
+    case sample(StageSample, watcher: UInt64)
 }
 
 /// The wire form of a ``SubtaskSnapshot``.

@@ -2,6 +2,7 @@ package import CatalogCore
 package import Columns
 package import ConnectorKit
 package import Engine
+package import Pieces
 package import WireFormat
 package import WorkerService
 
@@ -70,14 +71,16 @@ package struct ExplainedStream: Sendable {
     /// The warnings about state that can grow without bound.
     let warnings: [QueryError]
     /// The layout of each stage's checkpointed state, by stage name.
-    package let shapes: [String: String]
+    package let signatures: StateSignatures
+    package var shapes: [String: String] { self.signatures.shapes }
 
-    package init(name: String, plan: String, operators: [Operator], warnings: [QueryError], shapes: [String: String]) {
+    package init(name: String, plan: String, operators: [Operator], warnings: [QueryError], signatures: StateSignatures)
+    {
         self.name = name
         self.plan = plan
         self.operators = operators
         self.warnings = warnings
-        self.shapes = shapes
+        self.signatures = signatures
     }
 
     /// What each source reads, by its name.

@@ -1,0 +1,151 @@
+package import FluentSyntax
+internal import Synchronization
+
+/// The position of one machine, which the machine writes and a ``FunctionProfile`` reads from another thread.
+@safe
+final class MachineCursor: Sendable {
+    let program: CompiledProgram
+
+    // SAFETY: the pointee is atomic, and lives as long as this object.
+    /// The address after the running instruction, or 0 between calls.
+    nonisolated(unsafe) let position: UnsafeMutablePointer<Atomic<UInt>>
+    let isInUse = Atomic<Bool>(true)
+
+    /// The size of the allocation, which keeps the positions of different threads in different cache lines.
+    private static let lineBytes: Int = 64
+
+    init(_ program: CompiledProgram) {
+        self.program = program
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: Self.lineBytes, alignment: Self.lineBytes)
+        unsafe self.position = memory.bindMemory(to: Atomic<UInt>.self, capacity: 1)
+        unsafe self.position.initialize(to: Atomic<UInt>(0))
+    }
+
+    deinit { unsafe self.position.deallocate() }
+
+    /// The offset in the source of the running instruction, or nil if none is running or it was generated.
+    fileprivate var offset: Int? {
+        let address: UInt = unsafe self.position.pointee.load(ordering: .relaxed)
+        guard let next = unsafe UnsafePointer<Instruction>(bitPattern: address) else { return nil }
+        let range: SourceRange = unsafe SourceMap(of: self.program).range(before: next)
+        return range.start >= 0 && range.end > range.start ? range.start : nil
+    }
+}
+
+/// A sampling profiler of one job's functions.
+///
+/// Isolation: any thread.
+package final class FunctionProfile: Sendable {
+    /// The time spent at each source offset, as a percentage of one thread.
+    package typealias Loads = [Int: Int]
+
+    private struct Samples {
+        /// The weights of the samples by source offset, and of all rounds of sampling.
+        var weights: [Int: Double] = [:]
+        var rounds: Double = 0
+
+        /// The latest loads of the other processes, by their places.
+        var remote: [Int: Loads] = [:]
+        var lines: [Int: Line] = [:]
+        var program: (source: SourceFile, forms: [SyntaxNode])?
+    }
+
+    private struct Line: Hashable {
+        let function: String
+        let position: String
+    }
+
+    /// The number of machines that are observed; further ones are not.
+    private static let cursorLimit: Int = 4_096
+
+    /// The number of offsets that one process reports.
+    package static let offsetLimit: Int = 256
+
+    /// The factor by which each round reduces the weight of the earlier ones, so that about the last 100 count.
+    private static let decay: Double = 0.99
+    private static let roundMinimum: Double = 20
+
+    /// The load of all functions together below which they are not what limits a job.
+    private static let loadMinimum: Int = 30
+
+    private let cursors = Mutex<[MachineCursor]>([])  // tidy:allow a machine locks it once, and never waits
+    private let samples = Mutex(Samples())  // tidy:allow no subtask locks it
+
+    /// Returns a cursor for a new machine, or nil if the machine cannot be observed.
+    func makeCursor(_ program: CompiledProgram) -> MachineCursor? {
+        let cursor: MachineCursor?? = self.cursors.withLockIfAvailable { cursors in
+            if let free = cursors.first(where: { $0.program === program && !$0.isInUse.load(ordering: .acquiring) }) {
+                free.isInUse.store(true, ordering: .relaxed)
+                return free
+            }
+            guard cursors.count < Self.cursorLimit else { return nil }
+            cursors.append(MachineCursor(program))
+            return cursors.last
+        }
+        return cursor ?? nil
+    }
+
+    /// Records what each machine is running, and should be called ten times a second.
+    package func sample() {
+        let offsets: [Int] = self.cursors.withLock { $0 }.compactMap(\.offset)
+        self.samples.withLock { samples in
+            samples.rounds = samples.rounds * Self.decay + 1
+            samples.weights = samples.weights.mapValues { $0 * Self.decay }.filter { $0.value > 0.01 }
+            for offset in offsets { samples.weights[offset, default: 0] += 1 }
+        }
+    }
+
+    /// The recent loads in this process.
+    package var loads: Loads {
+        self.samples.withLock { samples in
+            guard samples.rounds >= Self.roundMinimum else { return [:] }
+            let loads = samples.weights.map { ($0.key, Int((100 * $0.value / samples.rounds).rounded())) }
+            return Loads(loads.filter { $0.1 > 0 }.sorted { $0.1 > $1.1 }.prefix(Self.offsetLimit)) { $1 }
+        }
+    }
+
+    package func accept(_ loads: Loads, of place: Int) { self.samples.withLock { $0.remote[place] = loads } }
+
+    /// Names the function and line that take the most time, or returns nil if the functions take little.
+    package func finding(in source: () -> SourceFile) -> String? {
+        let own: Loads = self.loads
+        let lines: [Line: Int] = self.samples.withLock { samples in
+            let all: Loads = samples.remote.values.reduce(own) { $0.merging($1, uniquingKeysWith: +) }
+            guard all.values.reduce(0, +) >= Self.loadMinimum else { return [:] }
+            if samples.program == nil, case let file = source() { samples.program = (file, Reader.read(file).forms) }
+            guard let (file, forms) = samples.program else { return [:] }
+            return all.reduce(into: [:]) { lines, load in
+                guard load.key < file.bytes.count else { return }
+                let line: Line = samples.lines[load.key] ?? Self.line(at: load.key, of: file, forms)
+                samples.lines[load.key] = line
+                lines[line, default: 0] += load.value
+            }
+        }
+        guard let (line, load) = lines.max(by: { ($0.value, $1.key.position) < ($1.value, $0.key.position) }) else {
+            return nil
+        }
+        let percent: Int = 100 * load / max(lines.values.reduce(0, +), 1)
+        return "\(line.function) takes the most time: \(line.position) accounts for \(percent) % of the time in the "
+            + "program's functions"
+    }
+
+    /// Finds the innermost definition around an offset, which the machine's frames omit if it was inlined.
+    private static func line(at offset: Int, of source: SourceFile, _ forms: [SyntaxNode]) -> Line {
+        var (nodes, function): ([SyntaxNode], String) = (forms, "a lambda")
+        while let node = nodes.first(where: { $0.range.start <= offset && offset < $0.range.end }) {
+            switch node.kind {
+            case .list(let children), .vector(let children), .map(let children): nodes = children
+            default: nodes = []
+            }
+            guard nodes.count > 2, case .symbol(let head) = nodes[0].kind else { continue }
+            if head == "define", case .list(let signature) = nodes[1].kind,
+                case .symbol(let name)? = signature.first?.kind
+            {
+                function = "the function \(name)"
+            } else if head.hasPrefix("define"), case .symbol(let name) = nodes[1].kind {
+                function = head == "define" ? "the function \(name)" : "a lambda in \(name)"
+            }
+        }
+        return Line(function: function, position: "\(source.fileName(at: offset)):\(source.location(of: offset).line)")
+    }
+}
