@@ -177,9 +177,45 @@ class LocalRuns(harness.WithDirectory):
 
                 self.assertIn("or feeds another aggregate", self.resume(file, after, [], folder=self.folder / file, code=1))
 
+    def test_a_field_that_gets_another_aggregate_is_reported_to_a_later_window(self):
+        job = f"""(define-dataflow job (source trips {SOURCE} :time :at)
+                    (flow minutes trips (window (tumbling-window "1 min") (group-by :city (aggregate :%s (sum :km) :%s (sum :id)))))
+                    (flow hours minutes (window (tumbling-window "1 h") (group-by :city (aggregate :n (sum :a))))) (sink hours {SINK}))"""
+        self.resume("job.fl", job % ("a", "b"), [trip(1, "Oslo"), trip(70, "Oslo")])
+
+        self.assertRegex(self.resume("job.fl", job % ("b", "a"), []), r"the field :a of minutes/window.* hours/window\(city\) mixes")
+
+    def test_a_changed_body_of_a_function_is_reported(self):
+        file, _, text = TUMBLE
+        function = "CREATE FUNCTION scaled(km BIGINT) RETURNS BIGINT LANGUAGE fluent AS $$(lambda (km) (* km %s))$$;"
+        for name, job in ("call", text(["km"]).replace("sum(km)", "sum(scaled(km))")), ("filter", text(["n"], "WHERE scaled(km) > 0")):
+            with self.subTest(name):
+                self.resume(file, function % "1" + job, [trip(1, "Oslo")], folder=self.folder / name)
+
+                self.assertNotIn("mixes", self.resume(file, function % "; a comment\n1" + job, [], folder=self.folder / name))
+                self.assertIn("the function scaled changed", self.resume(file, function % "2" + job, [], folder=self.folder / name))
+
+    def test_any_other_change_of_a_program_with_state_is_noted(self):
+        file, _, text = TUMBLE
+        job = text(["n"], "JOIN (VALUES (%s)) AS short(km) USING (km)")
+        self.resume(file, job % 1, [trip(1, "Oslo")])
+
+        self.assertNotIn("has changed", self.resume(file, "\n" + job % 1, []))
+        self.assertRegex(self.resume(file, job % 2, []), "changed since checkpoint")
+
+    def test_a_new_aggregate_of_the_stored_rows_of_a_session_is_complete(self):
+        file, _, text = query("session(trips PARTITION BY city, ts, INTERVAL '12 s')")
+        self.resume(file, text(["km"]), [trip(1, "Oslo", km=2)])
+
+        log = self.resume(file, text(["km", "mean"]), [trip(2, "Oslo", km=4)], "--drain")
+
+        self.assertEqual([row["mean"] for row in results(self.folder)], [3])
+        self.assertNotIn("null", log)
+
     def test_a_new_consumer_of_earlier_gaps_is_reported(self):
         file, _, text = PROGRAMS["dataflow"]
-        hours = """(flow hours sums (window (tumbling-window "1 h") (group-by :city (aggregate :km (sum :km))))) (sink hours (stdout)) (sink sums"""
+        hours = """(flow hours sums (window (tumbling-window "1 h") (group-by :city (aggregate :km (sum :km)))))
+                   (sink hours (stdout)) (sink sums"""
         self.resume(file, text(["n"]), [trip(1, "Oslo")])
         self.resume(file, text(["n", "km"]), [])
 
@@ -286,6 +322,13 @@ class Replacement(harness.WithCluster):
         self.assertRegex(plan, r"kept \(it gains sum.*km.*, which is null in windows that are already open\)")
         rows = sorted(results(folder), key=lambda row: row["window-start"])
         self.assertEqual([(row["n"], row.get("km", "absent")) for row in rows], 30 * [(1, "absent")] + 30 * [(2, None)] + 30 * [(1, 1)])
+
+    def test_the_plan_of_a_query_reports_a_changed_filter(self):
+        folder = self.write("filter.d/in.jsonl", "").parent
+        before, after = (re.sub(r"(?<=')(in.jsonl|out)(?=')", rf"{folder}/\1", TUMBLE[2](["n"], f"WHERE km > {km}")) for km in (1, 2))
+        self.submit("filter.sql", before)
+
+        self.assertIn("mixes keys or values", self.weir("check", self.write("filter.sql", after)).stdout)
 
     def test_three_workers_keep_the_gaps_of_a_stream_when_they_are_killed(self):
         self.replace_and_kill(TUMBLING)

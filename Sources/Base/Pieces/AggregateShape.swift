@@ -23,6 +23,9 @@ package struct AggregateShape: Hashable, Sendable {
     /// Whether a program has steps after the window that may drop a result because of that null.
     package var feedsSteps: Bool = false
 
+    /// Whether an earlier operator holds the open windows, so that this one receives each of them whole.
+    package var followsWindow: Bool = false
+
     package init(frame: String, places: [Int], aggregates: [Aggregate]) {
         (self.frame, self.places, self.aggregates) = (frame, places, aggregates)
     }
@@ -40,6 +43,7 @@ package struct AggregateChange: Hashable, Sendable {
     package let gained: [String]
     package let lost: [String]
     let feedsSteps: Bool
+    let followsWindow: Bool
 
     /// Compares two windows, or returns nil if the stored one cannot be converted.
     package init?(from stored: AggregateShape, to program: AggregateShape) {
@@ -50,7 +54,7 @@ package struct AggregateChange: Hashable, Sendable {
         self.stored = stored
         self.origins = after.map { indexes[$0] }
         (self.gained, self.lost) = (after.filter { indexes[$0] == nil }, before.filter { !kept.contains($0) })
-        self.feedsSteps = program.feedsSteps
+        (self.feedsSteps, self.followsWindow) = (program.feedsSteps, program.followsWindow)
         guard self.gained.isEmpty || !program.feedsAggregate else { return nil }
     }
 

@@ -36,7 +36,8 @@ package struct StateSignatures: Sendable {
             return window.feedsAggregate && window.frame == stored.frame
         }
         return isCause
-            ? " (a window cannot gain an aggregate if it has a DISTINCT call or feeds another aggregate)" : ""
+            ? " (a window cannot gain an aggregate if it has a DISTINCT call or feeds another aggregate, a join or a ranking)"
+            : ""
     }
 }
 
@@ -44,8 +45,9 @@ extension AggregateChange {
     /// The maximum number of gained or lost aggregates that a description names.
     private static let nameLimit: Int = 5
 
-    /// The effect of the change, as the predicate of a sentence about the window.
-    package var effect: String {
+    /// The effect of the change, as the predicate of a sentence about the window, or nil if it has none.
+    package var effect: String? {
+        guard !self.followsWindow else { return nil }
         func list(_ names: [String]) -> String {
             names.prefix(Self.nameLimit).joined(separator: " and ")
                 + (names.count > Self.nameLimit ? " and \(names.count - Self.nameLimit) more" : "")

@@ -28,9 +28,8 @@ extension CompiledStream {
                 let windows = self.stages[index].window?.windows
             else { continue }
             let aggregates = windows.layout.results.map { result in
-                let captures: String = result.aggregate.captures.map { " #" + String($0, radix: 16) } ?? ""
                 let place: Int = StateConversion.Encoding(result.storage).rawValue
-                return AggregateShape.Aggregate(result.aggregate.name + captures, places: [place])
+                return AggregateShape.Aggregate(result.aggregate.identity, places: [place])
             }
             let frame: String = windows.frame(grouping: stage.window?.grouping ?? "")
             shapes[id] = AggregateShape(frame: frame, places: [], aggregates: aggregates)
@@ -59,12 +58,5 @@ extension StreamWindows {
             aggregate.name + (aggregate.input == nil ? aggregate.column.map { " of value \($0)" } ?? "" : "")
         }
         return ([self.frame(grouping: grouping)] + aggregates).joined(separator: ", ")
-    }
-}
-
-extension WindowAggregate {
-    fileprivate var name: String {
-        let accumulator: String? = self.accumulator.map { "accumulate #\(String($0.fingerprint, radix: 16))" }
-        return (accumulator ?? "\(self.function)") + (self.input.map { " of \($0)" } ?? "")
     }
 }

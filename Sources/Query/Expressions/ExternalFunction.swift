@@ -23,14 +23,18 @@ package final class ExternalFunction: Hashable, Sendable {
     /// The body of a ``ListLambda``, whose columns are its parameters followed by the captured values.
     package let body: Expression?
 
+    /// The canonical text of a user-defined function's body.
+    package let source: String?
+
     package init(
         _ name: String,
         isVolatile: Bool,
         body: Expression? = nil,
+        source: String? = nil,
         makeKernel: @escaping @Sendable () -> Kernel
     ) {
         self.name = name
-        self.body = body
+        (self.body, self.source) = (body, source)
         self.isVolatile = isVolatile
         self.makeKernel = makeKernel
         self.zones = nil
@@ -40,7 +44,7 @@ package final class ExternalFunction: Hashable, Sendable {
         self.name = name
         self.isVolatile = false
         self.makeKernel = { preconditionFailure("a built-in function has its kernel in the function table") }
-        self.body = nil
+        (self.body, self.source) = (nil, nil)
         self.zones = zones
     }
 

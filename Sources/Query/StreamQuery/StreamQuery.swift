@@ -132,6 +132,8 @@ package struct StreamQuery: Sendable {
 
         /// Whether a later stage aggregates the rows of this one.
         package var feedsAggregate: Bool = false
+        /// Whether the stage aggregates the rows that an earlier window emits when it closes.
+        package var followsWindow: Bool = false
         /// A description of the operator, with column names, for plans and status.
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.

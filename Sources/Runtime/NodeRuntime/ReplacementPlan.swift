@@ -8,7 +8,7 @@ struct StreamOutline {
 
     /// What each source reads, by its name.
     let sources: [String: String]
-    var fingerprints: [String: [String: UInt64]] = [:]
+    let fingerprints: [String: [String: UInt64]]
 }
 
 /// The effect of a new version of a program on one source, operator or stream.
@@ -80,7 +80,7 @@ package struct PlannedChange: Sendable {
             hasOtherAggregates: change != nil
         )
         let doubt = "the code that computes it has changed, so it mixes keys or values of both versions"
-        let remarks: [String?] = [change.map { "it \($0.effect)" }, names.isEmpty ? nil : doubt]
+        let remarks: [String?] = [change?.effect.map { "it \($0)" }, names.isEmpty ? nil : doubt]
         return PlannedChange("state", name, "kept", remarks.compactMap(\.self).joined(separator: "; "))
     }
 }

@@ -71,8 +71,8 @@ extension RuntimeConfiguration {
             return self.checked(program).flatMap { try? self.outlines(of: $0, program, isWanted) } ?? [:]
         }
         let streams = self.findings(of: program, isWanted: isWanted).streams
-        return Dictionary(streams.map { ($0.name, StreamOutline(signatures: $0.signatures, sources: $0.sources)) }) {
-            $1
+        return streams.reduce(into: [:]) {
+            $0[$1.name] = StreamOutline(signatures: $1.signatures, sources: $1.sources, fingerprints: $1.fingerprints)
         }
     }
 

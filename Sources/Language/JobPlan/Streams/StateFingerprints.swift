@@ -1,4 +1,4 @@
-import FluentSyntax
+package import FluentSyntax
 
 /// A collector of hashes for the parameters, values and helper functions that the given functions depend on.
 ///
@@ -117,7 +117,7 @@ struct StateFingerprints {
     /// Returns the 64-bit FNV-1a hash of the text.
     ///
     /// Source: Fowler, Noll and Vo.
-    private static func hash(_ text: String) -> UInt64 {
+    fileprivate static func hash(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
     }
 }
@@ -126,6 +126,10 @@ struct StateFingerprints {
 package enum CodeFingerprint {
     package static let steps = "the code of a step"
     package static let timer = "on-timer"
+
+    /// The name that replaces an operator's ID for the hash of the whole program, and the name of that hash.
+    package static let program = "(program)"
+    package static let text = "text"
 
     /// Returns the name that replaces the operator's ID.
     ///
@@ -148,6 +152,11 @@ extension StreamPlan {
             let code: [String: UInt64] = [CodeFingerprint.steps: StateFingerprints.code(of: functions)]
             self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(self.fingerprints[id] ?? [:]) { $1 }
         }
+        for (id, fields) in self.definition.earlierFields {
+            for owner in [CodeFingerprint.owner(id), CodeFingerprint.grouping(id)] {
+                self.fingerprints[owner]?.merge(fields.mapValues(StateFingerprints.hash)) { $1 }
+            }
+        }
         for stage in self.graph.stages {
             guard let id = stage.operatorID, case .process(let functions) = stage.keyed?.operation,
                 functions.onTimer != nil
@@ -155,6 +164,11 @@ extension StreamPlan {
             self.fingerprints[CodeFingerprint.owner(id)]?[CodeFingerprint.timer] = 1
         }
     }
+}
+
+extension Lambda {
+    /// A text that does not depend on layout, comments or the names of local variables.
+    package var canonicalText: String { StateFingerprints.text(of: self) }
 }
 
 extension DataflowDefinition.Query {

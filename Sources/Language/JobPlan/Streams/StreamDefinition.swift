@@ -57,6 +57,9 @@ package struct StreamDefinition: Sendable {
     /// The same for each window that has an `aggregate` form, without the inputs of its aggregates.
     package internal(set) var groupingInputs: [String: [Closure]] = [:]
 
+    /// For each stateful operator of a dataflow, the identities of the aggregates in the fields of earlier windows.
+    var earlierFields: [String: [String: String]] = [:]
+
     /// The step traces of a processor: one for the steps before the first keyed stage, and one after each stage.
     var traces: [StepTrace] = []
 
@@ -250,7 +253,7 @@ package struct WindowAggregate: Hashable, Sendable {
     package let input: String?
 
     /// A hash of the values that the input function has captured, which ``input`` does not show.
-    package internal(set) var captures: UInt64?
+    var captures: UInt64?
 
     /// Whether nil values, such as those of missing fields, are ignored instead of being aggregated.
     package let skipsNil: Bool
@@ -265,4 +268,13 @@ package struct WindowAggregate: Hashable, Sendable {
         self.skipsNil = skipsNil
         self.range = range
     }
+
+    /// The function and its input, as the signatures in checkpoints have them.
+    package var name: String {
+        let accumulator: String? = self.accumulator.map { "accumulate #\(String($0.fingerprint, radix: 16))" }
+        return (accumulator ?? "\(self.function)") + (self.input.map { " of \($0)" } ?? "")
+    }
+
+    /// The text that identifies the aggregate in every version of a program.
+    package var identity: String { self.name + (self.captures.map { " #" + String($0, radix: 16) } ?? "") }
 }

@@ -138,9 +138,18 @@ final class Lowering {
         let calls = outline.calls.map { self.lineage.text($0, isExact: true) }.sorted()
         stage.callsFingerprint = calls.isEmpty ? nil : Lineage.digest(calls.joined(separator: ", "))
         if !calls.isEmpty { self.markAggregated(before: branches) }
+        stage.followsWindow = outline.kind == "window" && branches.allSatisfy { self.isWindow($0.edge.producer) }
         if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }
         self.drafts.append(Draft(stage: stage, branches: branches))
         return Flow(stage: self.drafts.count - 1, layout: layout, updates: node.facts.updates)
+    }
+
+    private func isWindow(_ producer: StreamQuery.Producer) -> Bool {
+        guard case .stage(let index) = producer else { return false }
+        switch self.drafts[index].stage.operation {
+        case .session, .windowAggregate: return true
+        default: return false
+        }
     }
 
     /// Prevents the windows that feed an aggregate from gaining one.

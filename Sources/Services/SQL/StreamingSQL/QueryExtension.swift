@@ -194,7 +194,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         // A join has the same name on both sides, and a record cannot have a field twice.
         let fields: [Field] = stage.types.enumerated().map { column, type in
             guard column < names.count else { return Field("column\(column + 1)", type) }
-            let isRepeated: Bool = names[..<column].contains(names[column])
+            let isRepeated: Bool = (names[..<column] + [RowTap.weightName]).contains(names[column])
             return Field(isRepeated ? "\(names[column])_\(column + 1)" : names[column], type)
         }
         let isView: Bool = if case .sink = stage.operation { !self.views.isEmpty } else { false }

@@ -82,14 +82,31 @@ struct PlannedStreamQuery: PlannedStream {
             signatures.aggregates[stage.name] = StreamOperators.aggregateShape(of: stage)
             signatures.aggregates[stage.name]?.feedsAggregate = stage.feedsAggregate
             signatures.aggregates[stage.name]?.feedsSteps = filtered.contains(.stage(index))
+            signatures.aggregates[stage.name]?.followsWindow = stage.followsWindow
         }
         self.explained = ExplainedStream(
             name: draft.name,
             plan: query.text,
             operators: sources + stages,
             warnings: query.warnings,
-            signatures: signatures
+            signatures: signatures,
+            fingerprints: Self.fingerprints(of: query)
         )
+    }
+
+    /// Returns the hashes of what computes each stage's state, apart from the contents of lookup tables.
+    private static func fingerprints(of query: StreamQuery) -> [String: [String: UInt64]] {
+        let name: String = "a filter or a constant"
+        var all: [String: [String: UInt64]] = [:]
+        for (stage, functions) in zip(query.stages, query.functionFingerprints) {
+            all[stage.name] = stage.fingerprint.map { [name: $0] }
+            var code: [String: UInt64] = stage.fingerprint == nil ? [:] : functions
+            code[name] = stage.callsFingerprint
+            if !code.isEmpty { all[CodeFingerprint.owner(stage.name)] = code }
+            code[name] = stage.windowSignature?.fingerprint
+            if stage.windowSignature != nil { all[CodeFingerprint.grouping(stage.name)] = code }
+        }
+        return all
     }
 
     private static func plan(
@@ -149,15 +166,9 @@ struct PlannedStreamQuery: PlannedStream {
             if self.generation > 1 {
                 plan.fingerprints[CheckpointManifest.plannerOwner] = ["generation": UInt64(self.generation)]
             }
-            for stage in self.lowered.query.stages {
-                plan.fingerprints[stage.name] = stage.fingerprint.map { ["a filter or a constant": $0] }
-                if stage.growth != nil { plan.fingerprints[stage.name]?["a lookup table"] = lookups.fingerprint }
-                plan.fingerprints[CodeFingerprint.owner(stage.name)] = stage.callsFingerprint.map {
-                    ["a filter or a constant": $0]
-                }
-                plan.fingerprints[CodeFingerprint.grouping(stage.name)] = stage.windowSignature.map {
-                    ["a filter or a constant": $0.fingerprint]
-                }
+            plan.fingerprints.merge(self.explained.fingerprints) { $1 }
+            for stage in self.lowered.query.stages where stage.growth != nil {
+                plan.fingerprints[stage.name]?["a lookup table"] = lookups.fingerprint
             }
             return try CompiledStream(
                 plan,

@@ -98,6 +98,7 @@ extension DataflowLowering {
                 guard let id = added.operatorID else { continue }
                 self.refuseRevisions(branches, in: id, at: range)
                 self.stateInputs[id] = result.functions + values.map(\.asClosure)
+                self.earlierFields[id] = result.fields
             }
         }
         result.functions += values.map(\.asClosure)

@@ -66,6 +66,9 @@ extension DataflowLowering {
         let emission = Emission(group: processing.group, columns: columns)
         var output = self.addStage(.window(window), named: name, reading: branches, emission, at: range)
         (output.hasWindowTime, output.hasWindowFields) = (true, true)
+        for (field, aggregate) in zip(processing.aggregates, processing.windowAggregates(over: columns)) {
+            output.fields["the field :\(field.name) of \(name)"] = aggregate.identity
+        }
         output.hasRevisions = window.allowedLateness > 0 || window.trigger != TriggerSpecification()
         branches = [output]
     }

@@ -35,6 +35,7 @@ extension StreamDefinition {
         )
         self.optionValues = dataflow.optionValues
         (self.stateInputs, self.groupingInputs) = (lowering.stateInputs, lowering.groupingInputs)
+        self.earlierFields = lowering.earlierFields
     }
 }
 
@@ -47,6 +48,9 @@ struct DataflowLowering {
 
         /// The upstream functions that computed these records.
         var functions: [Closure] = []
+
+        /// The identities of the aggregates of upstream windows, by the descriptions of their fields.
+        var fields: [String: String] = [:]
 
         /// Whether the event time of each record is the last millisecond of its window.
         var hasWindowTime = false
@@ -75,6 +79,7 @@ struct DataflowLowering {
     private(set) var sinks: [SideOutput] = []
     var stateInputs: [String: [Closure]] = [:]
     var groupingInputs: [String: [Closure]] = [:]
+    var earlierFields: [String: [String: String]] = [:]
     var problems: [Diagnostic] = []
     private(set) var flows: [String: [Branch]] = [:]
     let lookups: Set<String>
@@ -218,7 +223,7 @@ struct DataflowLowering {
             output.functions += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
             output.hasWindowTime = false
         }
-        self.stateInputs[id] = output.functions + inputs
+        (self.stateInputs[id], self.earlierFields[id]) = (output.functions + inputs, output.fields)
         if stage.window != nil, let columns = emission.columns, emission.sortKeys.isEmpty {
             self.groupingInputs[id] = output.functions + inputs.dropLast(columns.count)
         }
@@ -340,6 +345,7 @@ extension DataflowLowering.Branch {
         self.functions = branches.flatMap { $0.functions + $0.steps.transformations }.filter {
             seen.insert($0).inserted
         }
+        for branch in branches { self.fields.merge(branch.fields) { $1 } }
         self.hasWindowTime = branches.allSatisfy(\.hasWindowTime)
         self.hasWindowFields = branches.allSatisfy(\.keepsWindowEnd)
         self.hasRevisions = branches.contains(where: \.hasRevisions)

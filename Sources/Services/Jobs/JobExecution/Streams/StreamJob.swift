@@ -2,6 +2,7 @@ internal import ConnectorKit
 package import CoreTypes
 package import Engine
 internal import FluentSyntax
+internal import JobPlan
 internal import JobsCore
 internal import Locks
 internal import Platform
@@ -58,6 +59,9 @@ package final class StreamJob: Sendable {
     let stream: CompiledStream
     let endpoints: StreamEndpoints
     let source: SourceFile
+
+    /// The hashes of the definitions that compute the state, which each checkpoint stores.
+    let fingerprints: [String: [String: UInt64]]
     let options: StreamOptions
 
     /// The settings for distributing the stream over worker processes, or nil if it runs entirely in this process.
@@ -98,6 +102,13 @@ package final class StreamJob: Sendable {
         self.stream = stream
         self.endpoints = endpoints
         self.source = source
+        var fingerprints: [String: [String: UInt64]] = stream.plan.fingerprints
+        // A changed view is rebuilt unless its state remains valid.
+        if options.view == nil, !stream.operatorShapes.isEmpty {
+            let hash: UInt64 = CheckpointManifest.hash(source.bytes.lazy.filter { $0 > UInt8(ascii: " ") })
+            fingerprints[CodeFingerprint.owner(CodeFingerprint.program)] = [CodeFingerprint.text: hash]
+        }
+        self.fingerprints = fingerprints
         var paced = options
         let intervals = endpoints.sinks.compactMap {
             $0.sink.capabilities.checkpointInterval?(options.requestedInterval)

@@ -34,6 +34,7 @@ struct StreamRecovery {
 
     /// A note that windows have gained or lost aggregates.
     private(set) var changedAggregates: String?
+    private(set) var changedProgram: String?
     private(set) var operatorsWithGaps: Set<String> = []
 
     func isFinished(_ split: String) -> Bool { self.splits[split]?.isFinished ?? false }
@@ -125,6 +126,7 @@ struct StreamRecovery {
                 self.manifest = manifest
                 self.changedDefinitions = comparison.warning(isQuery: job.stream.external != nil)
                 self.changedAggregates = comparison.note
+                if self.changedDefinitions ?? comparison.note == nil { self.changedProgram = comparison.programNote }
                 self.operatorsWithGaps = self.start.state?.operatorsWithGaps(in: job.stream) ?? []
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {
@@ -168,7 +170,7 @@ struct StreamRecovery {
         )
         stored.operatorsWithGaps = manifest.operatorsWithGaps
         var program = StateComparison.Side(stream.name, stream.signatures, parallelism: stream.parallelism)
-        program.fingerprints = stream.plan.fingerprints
+        program.fingerprints = job.fingerprints
         if !stored.channelIDs.isEmpty {
             program.channelIDs = Set((0..<stream.stageCount).map { stream.channelsID(before: $0) })
         }

@@ -221,7 +221,7 @@ extension StreamRunner {
         manifest.operators = self.job.stream.operatorShapes
         manifest.aggregateShapes = self.job.stream.aggregateShapes
         manifest.operatorsWithGaps = self.recovery.operatorsWithGaps
-        let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
+        let fingerprints = self.job.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
             !$0.value.isEmpty
         }
         manifest.fingerprints = fingerprints.isEmpty ? nil : fingerprints

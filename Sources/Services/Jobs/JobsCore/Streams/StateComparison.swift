@@ -81,8 +81,17 @@ package struct StateComparison {
 
     /// A description of the windows whose aggregates have changed, if there are any.
     package var note: String? {
-        let texts: [String] = self.changes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value.effect)" }
+        let texts: [String] = self.changes.compactMapValues(\.effect).sorted { $0.key < $1.key }.map { "\($0) \($1)" }
         return texts.isEmpty ? nil : "after checkpoint \(self.number), " + texts.joined(separator: "; ")
+    }
+
+    /// A note for any change of the program, because the other hashes omit lookups, unions and the options of sources.
+    package var programNote: String? {
+        guard self.hasChanged(CodeFingerprint.text, of: CodeFingerprint.program),
+            self.stored.ownerIDs.subtracting(self.lost).contains(where: { self.stored.operators[$0] != nil })
+        else { return nil }
+        return "the program has changed since checkpoint \(self.number), and the restored state has the records before "
+            + "that checkpoint as the earlier version processed them"
     }
 
     /// The maximum number of changed definitions that a warning names.

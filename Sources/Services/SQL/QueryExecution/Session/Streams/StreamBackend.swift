@@ -74,8 +74,18 @@ package struct ExplainedStream: Sendable {
     package let signatures: StateSignatures
     package var shapes: [String: String] { self.signatures.shapes }
 
-    package init(name: String, plan: String, operators: [Operator], warnings: [QueryError], signatures: StateSignatures)
-    {
+    /// The hashes of the filters, constants and functions that compute the state, as a checkpoint stores them.
+    package let fingerprints: [String: [String: UInt64]]
+
+    package init(
+        name: String,
+        plan: String,
+        operators: [Operator],
+        warnings: [QueryError],
+        signatures: StateSignatures,
+        fingerprints: [String: [String: UInt64]]
+    ) {
+        self.fingerprints = fingerprints
         self.name = name
         self.plan = plan
         self.operators = operators
