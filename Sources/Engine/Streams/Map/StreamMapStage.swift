@@ -228,6 +228,8 @@ package struct StreamMapStage: ~Copyable {
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
         let time = records.time(index)
         let place = RecordPlace(resource: self.splitNames[0], offset: Int64(index))
+        // Lateness depends on the slice, which must be that of this record and not of the previous one.
+        self.beginTime(time)
         let isLate = self.isPossiblyLate(time)
         return try self.process(self.messageDecoder, split: 0, sourceTime: time) { decoder, arena in
             try decoder.decode(encoded: records.record(index), at: place, writesText: isLate, in: &arena)
@@ -414,6 +416,9 @@ package struct StreamMapStage: ~Copyable {
         }
         self.openForm = form
     }
+
+    /// Sends the buffered records that are not aggregated.
+    package mutating func flushRecords() { self.flushRows(as: .timed) }
 
     /// Sends all buffered data.
     ///

@@ -28,6 +28,8 @@ final class BranchOutput: KeyedOutput {
 
     func pass(clock now: Int64) { for output in self.outputs { output.pass(clock: now) } }
 
+    func flush() -> Bool { self.outputs.count { $0.flush() } > 0 }
+
     func fence() { for output in self.outputs { output.fence() } }
 
     func barrier(_ checkpoint: Int64) { for output in self.outputs { output.barrier(checkpoint) } }

@@ -19,6 +19,9 @@ protocol KeyedOutput: AnyObject {
     /// Forwards the processing time, which windows need for early firing.
     func pass(clock now: Int64)
 
+    /// Makes the buffered records ready, because no input is waiting, and returns whether there were any.
+    func flush() -> Bool
+
     /// Inserts a fence before the records that are emitted next (``ChannelGate``).
     func fence()
 
@@ -50,6 +53,7 @@ protocol KeyedOutput: AnyObject {
 
 extension KeyedOutput {
     func write(_ records: FormattedRecords) throws(EngineError) { preconditionFailure("the output must be a sink") }
+    func flush() -> Bool { false }
 }
 
 /// An output that passes records to another stage.
@@ -59,6 +63,7 @@ final class StageOutput: KeyedOutput {
 
     /// Whether the next stage may have other input ports, which must not be held back while this one is idle.
     private let isPort: Bool
+    private var isFlushed: Bool = true
 
     init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels, isPort: Bool) {
         self.isPort = isPort
@@ -66,7 +71,10 @@ final class StageOutput: KeyedOutput {
         self.channels = channels
     }
 
-    func begin(_ records: EmittedRecords) { self.stage.begin(records) }
+    func begin(_ records: EmittedRecords) {
+        self.isFlushed = false
+        self.stage.begin(records)
+    }
 
     func step() throws(EngineError) -> Bool {
         let hasMore = try self.stage.step()
@@ -86,7 +94,18 @@ final class StageOutput: KeyedOutput {
         self.channels.add(self.stage.takeReady())
     }
 
-    func fence() { self.channels.add([.fence]) }
+    func flush() -> Bool {
+        guard !exchange(&self.isFlushed, with: true) else { return false }
+        self.stage.flushRecords()
+        self.channels.add(self.stage.takeReady())
+        return !self.channels.isEmpty
+    }
+
+    func fence() {
+        // Otherwise the side of the fence on which a record arrives would depend on timing.
+        _ = self.flush()
+        self.channels.add([.fence])
+    }
 
     func barrier(_ checkpoint: Int64) {
         self.stage.barrier(checkpoint)

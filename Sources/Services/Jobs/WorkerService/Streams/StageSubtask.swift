@@ -124,6 +124,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         }
         // The stage may have produced output in its last step before running out of work.
         _ = try self.write()
+        if self.next?.flush() == true { return .progressed }
         if self.unpublishedSteps > 0 { self.publish() }
         return hasTidied ? .progressed : .waiting
     }
