@@ -6,6 +6,9 @@ internal import Synchronization
 final class MachineCursor: Sendable {
     let program: CompiledProgram
 
+    /// The source of the program if it is a SQL function, whose text is not that of the job.
+    private let body: SourceFile?
+
     // SAFETY: the pointee is atomic, and lives as long as this object.
     /// The address after the running instruction, or 0 between calls.
     nonisolated(unsafe) let position: UnsafeMutablePointer<Atomic<UInt>>
@@ -14,8 +17,8 @@ final class MachineCursor: Sendable {
     /// The size of the allocation, which keeps the positions of different threads in different cache lines.
     private static let lineBytes: Int = 64
 
-    init(_ program: CompiledProgram) {
-        self.program = program
+    init(_ program: CompiledProgram, body: SourceFile? = nil) {
+        (self.program, self.body) = (program, body)
         let memory = UnsafeMutableRawPointer.allocate(byteCount: Self.lineBytes, alignment: Self.lineBytes)
         unsafe self.position = memory.bindMemory(to: Atomic<UInt>.self, capacity: 1)
         unsafe self.position.initialize(to: Atomic<UInt>(0))
@@ -23,12 +26,13 @@ final class MachineCursor: Sendable {
 
     deinit { unsafe self.position.deallocate() }
 
-    /// The offset in the source of the running instruction, or nil if none is running or it was generated.
-    fileprivate var offset: Int? {
+    /// The origin of the running instruction, or nil if none is running or it was generated.
+    fileprivate var site: FunctionProfile.Site? {
         let address: UInt = unsafe self.position.pointee.load(ordering: .relaxed)
         guard let next = unsafe UnsafePointer<Instruction>(bitPattern: address) else { return nil }
         let range: SourceRange = unsafe SourceMap(of: self.program).range(before: next)
-        return range.start >= 0 && range.end > range.start ? range.start : nil
+        guard range.start >= 0, range.end > range.start else { return nil }
+        return self.body.map { .body(of: $0.name, line: $0.location(of: range.start).line) } ?? .offset(range.start)
     }
 }
 
@@ -36,12 +40,23 @@ final class MachineCursor: Sendable {
 ///
 /// Isolation: any thread.
 package final class FunctionProfile: Sendable {
-    /// The time spent at each source offset, as a percentage of one thread.
-    package typealias Loads = [Int: Int]
+    package enum Site: Hashable, Sendable {
+        /// An offset in the source of the job.
+        case offset(Int)
+
+        /// A line in the body of a SQL function.
+        case body(of: String, line: Int)
+    }
+
+    /// The time spent at each site, as a percentage of one thread.
+    package typealias Loads = [Site: Int]
+
+    /// The profile of the SQL functions in this process, which belong to a session and do not know their job.
+    package static let sql = FunctionProfile()
 
     private struct Samples {
-        /// The weights of the samples by source offset, and of all rounds of sampling.
-        var weights: [Int: Double] = [:]
+        /// The weights of the samples by site, and of all rounds of sampling.
+        var weights: [Site: Double] = [:]
         var rounds: Double = 0
 
         /// The latest loads of the other processes, by their places.
@@ -58,8 +73,8 @@ package final class FunctionProfile: Sendable {
     /// The number of machines that are observed; further ones are not.
     private static let cursorLimit: Int = 4_096
 
-    /// The number of offsets that one process reports.
-    package static let offsetLimit: Int = 256
+    /// The number of sites that one process reports.
+    package static let siteLimit: Int = 256
 
     /// The factor by which each round reduces the weight of the earlier ones, so that about the last 100 count.
     private static let decay: Double = 0.99
@@ -71,15 +86,18 @@ package final class FunctionProfile: Sendable {
     private let cursors = Mutex<[MachineCursor]>([])  // tidy:allow a machine locks it once, and never waits
     private let samples = Mutex(Samples())  // tidy:allow no subtask locks it
 
+    package init() {}
+
     /// Returns a cursor for a new machine, or nil if the machine cannot be observed.
-    func makeCursor(_ program: CompiledProgram) -> MachineCursor? {
+    func makeCursor(_ program: CompiledProgram, body: SourceFile? = nil) -> MachineCursor? {
         let cursor: MachineCursor?? = self.cursors.withLockIfAvailable { cursors in
             if let free = cursors.first(where: { $0.program === program && !$0.isInUse.load(ordering: .acquiring) }) {
                 free.isInUse.store(true, ordering: .relaxed)
                 return free
             }
+            cursors.removeAll { !$0.isInUse.load(ordering: .acquiring) }
             guard cursors.count < Self.cursorLimit else { return nil }
-            cursors.append(MachineCursor(program))
+            cursors.append(MachineCursor(program, body: body))
             return cursors.last
         }
         return cursor ?? nil
@@ -87,11 +105,11 @@ package final class FunctionProfile: Sendable {
 
     /// Records what each machine is running, and should be called ten times a second.
     package func sample() {
-        let offsets: [Int] = self.cursors.withLock { $0 }.compactMap(\.offset)
+        let sites: [Site] = self.cursors.withLock { $0 }.compactMap(\.site)
         self.samples.withLock { samples in
             samples.rounds = samples.rounds * Self.decay + 1
             samples.weights = samples.weights.mapValues { $0 * Self.decay }.filter { $0.value > 0.01 }
-            for offset in offsets { samples.weights[offset, default: 0] += 1 }
+            for site in sites { samples.weights[site, default: 0] += 1 }
         }
     }
 
@@ -100,7 +118,7 @@ package final class FunctionProfile: Sendable {
         self.samples.withLock { samples in
             guard samples.rounds >= Self.roundMinimum else { return [:] }
             let loads = samples.weights.map { ($0.key, Int((100 * $0.value / samples.rounds).rounded())) }
-            return Loads(loads.filter { $0.1 > 0 }.sorted { $0.1 > $1.1 }.prefix(Self.offsetLimit)) { $1 }
+            return Loads(loads.filter { $0.1 > 0 }.sorted { $0.1 > $1.1 }.prefix(Self.siteLimit)) { $1 }
         }
     }
 
@@ -112,13 +130,8 @@ package final class FunctionProfile: Sendable {
         let lines: [Line: Int] = self.samples.withLock { samples in
             let all: Loads = samples.remote.values.reduce(own) { $0.merging($1, uniquingKeysWith: +) }
             guard all.values.reduce(0, +) >= Self.loadMinimum else { return [:] }
-            if samples.program == nil, case let file = source() { samples.program = (file, Reader.read(file).forms) }
-            guard let (file, forms) = samples.program else { return [:] }
             return all.reduce(into: [:]) { lines, load in
-                guard load.key < file.bytes.count else { return }
-                let line: Line = samples.lines[load.key] ?? Self.line(at: load.key, of: file, forms)
-                samples.lines[load.key] = line
-                lines[line, default: 0] += load.value
+                if let line = Self.line(of: load.key, &samples, source) { lines[line, default: 0] += load.value }
             }
         }
         guard let (line, load) = lines.max(by: { ($0.value, $1.key.position) < ($1.value, $0.key.position) }) else {
@@ -127,6 +140,19 @@ package final class FunctionProfile: Sendable {
         let percent: Int = 100 * load / max(lines.values.reduce(0, +), 1)
         return "\(line.function) takes the most time: \(line.position) accounts for \(percent) % of the time in the "
             + "program's functions"
+    }
+
+    private static func line(of site: Site, _ samples: inout Samples, _ source: () -> SourceFile) -> Line? {
+        switch site {
+        case .body(let name, let line):
+            return Line(function: "the function \(name)", position: "line \(line) of its body")
+        case .offset(let offset):
+            if samples.program == nil, case let file = source() { samples.program = (file, Reader.read(file).forms) }
+            guard let (file, forms) = samples.program, offset < file.bytes.count else { return nil }
+            let line: Line = samples.lines[offset] ?? Self.line(at: offset, of: file, forms)
+            samples.lines[offset] = line
+            return line
+        }
     }
 
     /// Finds the innermost definition around an offset, which the machine's frames omit if it was inlined.
@@ -148,4 +174,25 @@ package final class FunctionProfile: Sendable {
         }
         return Line(function: function, position: "\(source.fileName(at: offset)):\(source.location(of: offset).line)")
     }
+}
+
+extension FunctionProfile.Site {
+    /// The form in which a worker reports the site.
+    package var text: String {
+        switch self {
+        case .offset(let offset): String(offset)
+        case .body(let name, let line): "\(line) \(name)"
+        }
+    }
+
+    package init?(text: String) {
+        let parts: [Substring] = text.split(separator: " ", maxSplits: 1)
+        guard let number = parts.first.flatMap({ UInt32($0) }) else { return nil }
+        self = parts.count == 1 ? .offset(Int(number)) : .body(of: String(parts[1]), line: Int(number))
+    }
+}
+
+extension DataWarnings? {
+    /// The profile of a job's functions; only a SQL job has no collector of warnings.
+    package var profile: FunctionProfile { self?.profile ?? .sql }
 }

@@ -99,7 +99,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     package init(program: CompiledProgram, limits: MachineLimits = MachineLimits(), host: consuming Host) {
         self.program = program
         self.sourceMap = SourceMap(of: program)
-        let cursor: MachineCursor = limits.warnings?.profile.makeCursor(program) ?? MachineCursor(program)
+        let body: SourceFile? = limits.sqlFunction.map { SourceFile(name: $0.name, text: $0.body) }
+        let profile: FunctionProfile? = body == nil ? limits.warnings?.profile : .sql
+        let cursor: MachineCursor = profile?.makeCursor(program, body: body) ?? MachineCursor(program)
         self.cursor = cursor
         unsafe self.position = cursor.position
         self.constants = unsafe Elements(start: program.constants, count: program.constantCount)

@@ -18,6 +18,16 @@ package struct MachineLimits: Hashable, Sendable {
     /// The collector for data warnings, which is set only if the machine runs a job's functions.
     package var warnings: DataWarnings?
 
+    package struct SQLFunction: Hashable, Sendable {
+        let name: String
+        let body: String
+
+        package init(name: String, body: String) { (self.name, self.body) = (name, body) }
+    }
+
+    /// The function that the machine runs for a query, which the profiler names.
+    package var sqlFunction: SQLFunction?
+
     /// The compiler of hot loops, or nil if all code is interpreted.
     package var nativeCode: NativeCodeSource?
 

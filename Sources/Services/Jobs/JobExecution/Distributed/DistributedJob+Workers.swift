@@ -88,7 +88,7 @@ extension DistributedJob {
         switch message {
         case .refused(let reason): self.drop(worker, because: "cannot run the job: \(reason)", cause: .permanent)
         case .notice(.retrying(let reason)): self.ends.retries.report(reason)
-        case .notice(.profile(let loads)): self.ends.work.warnings?.profile.accept(loads, of: worker.place)
+        case .notice(.profile(let loads)): self.profile.accept(loads, of: worker.place)
         case .note(let text) where self.ends.work.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
         case .output(let attempt, let result): self.complete(result, of: attempt, on: worker)

@@ -51,6 +51,9 @@ package final class DistributedJob: Sendable {
 
     package let id: JobID
     let ends: JobEnds
+
+    /// The time in the job's functions, which the workers report.
+    let profile = FunctionProfile()
     private let caller = BatchCaller()
     let settings: Settings
     private let placedLauncher: Mutex<any WorkerLauncher>
@@ -301,7 +304,7 @@ package final class DistributedJob: Sendable {
                 elapsed: SystemMonotonicClock().now - self.started
             )
         }
-        snapshot.batch?.slowFunction = self.ends.work.warnings?.profile.finding {
+        snapshot.batch?.slowFunction = self.profile.finding {
             SourceFile(name: self.description.sourceName, bytes: self.description.source)
         }
         return snapshot

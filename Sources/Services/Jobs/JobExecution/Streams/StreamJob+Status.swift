@@ -27,7 +27,7 @@ extension StreamJob {
     func sample() {
         self.reportFindings()
         self.reportLateRecords()
-        self.stream.warnings?.profile.sample()
+        self.stream.warnings.profile.sample()
         self.counters.taps.expire()
         let (work, blocked) = (self.counters.subtasks, self.counters.blockedCounts(in: self.stream))
         let (records, watermark) = ((self.counters.inputRecords, self.outputRecords), self.counters.watermark)
@@ -74,7 +74,7 @@ extension StreamJob {
         status.watermark = self.counters.watermark
         // If windows stay open until the input ends, there is no closing time to report.
         if self.stream.order != .unknown { status.closingTime = self.counters.closingTime }
-        status.waitingKeys = Int64(self.counters.state.keyCount)
+        status.waitingKeys = Int64(self.counters.waitingKeyCount(in: self.stream))
         let silent = self.counters.silentSplits
         if silent.count > 0 { (status.silentCount, status.splitSilence) = (silent.count, silent.milliseconds) }
         if state.phase == .created { status.warning = state.startWait }
@@ -96,7 +96,7 @@ extension StreamJob {
         status.droppingOperator = flow.droppingOperator
         if let missing = self.missingFields, missing.severity == .problem { status.missingFields = missing.text }
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
-        status.slowFunction = self.stream.warnings?.profile.finding { self.source }
+        status.slowFunction = self.stream.warnings.profile.finding { self.source }
         status.uptime = now
         guard self.options.store != nil else { return status }
         status.checkpointInterval = self.options.checkpoints.interval

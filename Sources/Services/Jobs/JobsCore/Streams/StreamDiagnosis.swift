@@ -64,6 +64,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     package static let staleMilliseconds: Int64 = 10_000
     private static let silenceMilliseconds: Int64 = 10_000
     private static let stillMilliseconds: Int64 = 10_000
+    private static let slowRecordsPerSecond: Int64 = 1_000
 
     /// The time without input after which the diagnosis reports the open windows.
     private static let quietMilliseconds: Int64 = 3_000
@@ -226,7 +227,10 @@ package struct StreamDiagnosis: Hashable, Sendable {
         // The rate of a slow source is rounded to zero.
         let hasRecentInput = (status.inputRecords ?? 0) > 0 && (status.silence ?? .max) <= self.silenceMilliseconds
         let hasInput = (status.inputPerSecond ?? 0) > 0 || (hasRecentInput && status.watermark == nil)
-        if hasInput, let split = status.slowestSplit, let still = status.watermarkStill, still > self.stillMilliseconds
+        // A slow function can need longer than that for one batch, after which the watermark advances.
+        let isSlow: Bool = status.slowFunction != nil && status.inputPerSecond ?? 0 < self.slowRecordsPerSecond
+        if hasInput, !isSlow, let split = status.slowestSplit, let still = status.watermarkStill,
+            still > self.stillMilliseconds
         {
             return [.splitHoldsTime(split, milliseconds: still)]
         }

@@ -13,7 +13,8 @@ extension WorkerMessage {
         case .notice(.retrying(let reason)): (body, fields) = (.note(reason), [.retry: []])
         case .notice(.warning(let warning)): (body, fields) = (.note(warning.line), [.warning: []])
         case .notice(.profile(let loads)):
-            (body, fields) = (.note(""), [.profile: loads.sorted(by: <).flatMap { [String($0), String($1)] }])
+            let pairs: [(String, String)] = loads.map { ($0.text, String($1)) }.sorted(by: <)
+            (body, fields) = (.note(""), [.profile: pairs.flatMap { [$0, $1] }])
         case .stream(.snapshot(let snapshot)) where snapshot.frontier != InputFrontier():
             fields = [.frontier: [snapshot.frontier.unreadTime, snapshot.frontier.age].map { String($0) }]
         default:
@@ -36,9 +37,12 @@ extension WorkerMessage {
             snapshot.frontier = InputFrontier(unreadTime: time, age: age)
             self = .stream(.snapshot(snapshot))
         } else if case .note = self, let fields = sections[.profile] {
-            let numbers: [Int] = fields.prefix(2 * FunctionProfile.offsetLimit).compactMap { UInt32($0).map(Int.init) }
-            let loads = stride(from: 1, to: numbers.count, by: 2).map { (numbers[$0 - 1], numbers[$0]) }
-            self = .notice(.profile(Dictionary(loads) { $1 }))
+            var loads: FunctionProfile.Loads = [:]
+            for index in stride(from: 1, to: min(fields.count, 2 * FunctionProfile.siteLimit), by: 2) {
+                guard let site = FunctionProfile.Site(text: fields[index - 1]) else { continue }
+                loads[site] = UInt32(fields[index]).map(Int.init)
+            }
+            self = .notice(.profile(loads))
         } else if case .note(let reason) = self, sections[.retry] != nil {
             self = .notice(.retrying(reason))
         } else if case .note(let line) = self, sections[.warning] != nil, let warning = HealthWarning(parsing: line) {

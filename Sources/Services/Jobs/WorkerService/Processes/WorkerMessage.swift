@@ -1,4 +1,5 @@
 package import ConnectorKit
+package import Engine
 package import JobsCore
 package import CoreTypes
 package import JobPlan
@@ -125,8 +126,8 @@ package enum WorkerMessage: Hashable, Sendable {
         case warning(HealthWarning)
         /// The next failure is an outage, which only a worker that sends no sections announces.
         case outage(String)
-        /// The time in the job's functions by source offset, which only a worker that sends sections reports.
-        case profile([Int: Int])
+        /// The time in the job's functions by site, which only a worker that sends sections reports.
+        case profile(FunctionProfile.Loads)
     }
 }
 

@@ -276,8 +276,7 @@ package final class WorkerSession: Sendable {
 
     /// Sends the warnings about a job's data and the profile of its functions to the manager.
     private func forward(_ warnings: DataWarnings?) {
-        guard let warnings else { return }
-        warnings.forward { [weak self] in self?.send(.note($0)) }
+        warnings?.forward { [weak self] in self?.send(.note($0)) }
         let sent = Mutex<FunctionProfile.Loads>([:])
         self.transport.every(milliseconds: Self.metricsPeriodMilliseconds) { warnings.profile.sample() }
         self.transport.every(milliseconds: Self.profilePeriodMilliseconds) { [weak self] in

@@ -246,7 +246,11 @@ final class MessageStreamInput: StreamInput {
         var lag: Int64 = 0
         var silent = SilentSplits()
         var advances = SplitAdvances(replyCount: self.removedCount, caughtUpCount: self.removedCount)
-        defer { (self.lagRecords, self.silent, self.advances) = (lag, silent, advances) }
+        defer {
+            // The positions of files are bytes, so the number of their unread records is unknown.
+            self.lagRecords = self.fileReader == nil || self.laggingSplits.isEmpty ? lag : nil
+            (self.silent, self.advances) = (silent, advances)
+        }
         for index in self.splits.indices {
             advances.add(self.reader.advance(of: index))
             let end = self.reader.endPosition(of: index)

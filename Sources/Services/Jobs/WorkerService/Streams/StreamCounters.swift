@@ -1,5 +1,6 @@
 package import CoreTypes
 package import Engine
+internal import JobPlan
 package import JobsCore
 internal import Locks
 
@@ -144,6 +145,14 @@ package final class StreamCounters: Sendable {
             states.reduce((gathered.0, 0, gathered.1)) {
                 ($0.0 + $1.bytes, $0.1 + $1.diskBytes, $0.2 + $1.keyCount)
             }
+        }
+    }
+
+    /// Returns the number of keys without those of keyed stages, which wait for no window.
+    package func waitingKeyCount(in stream: CompiledStream) -> Int {
+        let gathered: Int = self.perSubtask.withLock { $0.reduce(0) { $0 + $1.gathered.keyCount } }
+        return self.states.withLock { $0 }.enumerated().reduce(gathered) { sum, state in
+            sum + (stream.graph.stages[state.offset / stream.parallelism].keyed == nil ? state.element.keyCount : 0)
         }
     }
 

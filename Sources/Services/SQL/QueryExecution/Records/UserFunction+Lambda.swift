@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Expressions
 internal import FluentSyntax
+internal import JobPlan
 internal import SQLBinder
 
 extension UserFunction {
@@ -37,7 +38,7 @@ extension UserFunction {
             throw refusal(error.diagnostic)
         }
         let program = compiler.finish()
-        let code = ExternalFunction(definition.name, isVolatile: !program.isRepeatable) {
+        let code = ExternalFunction(definition.name, isVolatile: !program.isRepeatable, source: lambda.canonicalText) {
             LambdaKernel(definition, program, index, source: source).run
         }
         self.init(definition, code: code)
@@ -77,7 +78,9 @@ private final class LambdaKernel {
         self.index = index
         self.source = source
         self.rows = RowBuilder([exchanged(definition.type)])
-        self.machine = RecordMachine(program, limits: MachineLimits(), tables: []) { _ throws(EvaluationError) in
+        var limits = MachineLimits()
+        limits.sqlFunction = MachineLimits.SQLFunction(name: definition.name, body: definition.body)
+        self.machine = RecordMachine(program, limits: limits, tables: []) { _ throws(EvaluationError) in
             throw EvaluationError(.host(message: "emit cannot be used in a SQL function"), at: Self.start)
         }
         self.machine.stop { Self.isCancelled() }

@@ -292,7 +292,7 @@ package final class DistributedStream: StreamExecution {
         case .note(let text): self.events.note("worker \(worker.place): \(text)")
         case .notice(.retrying(let reason)): RetryBoard.process.report(reason)
         case .notice(.warning(let warning)): self.events.warn(warning)
-        case .notice(.profile(let loads)): self.stream.warnings?.profile.accept(loads, of: worker.place)
+        case .notice(.profile(let loads)): self.stream.warnings.profile.accept(loads, of: worker.place)
         case .notice(.outage): self.state.withLock { $0.members[worker.place]?.hasOutage = true }
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
