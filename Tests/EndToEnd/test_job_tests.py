@@ -176,11 +176,26 @@ class Failures(WithProject):
             ("input in > 1 > 1 / expect out > 1", "1 unexpected"),
             ("input in > 1 > 2 / expect out in order > 2 > 1", "order of out differs"),
             ("fails with anything", "has not failed"), ("input in > { / fails with something else", "another error"),
+            ("input in > { / expect outt / fails with JSON", "no sink named outt"),
             ("input in > { / succeeds", "the job has failed"),
             ('input in > [9007199254740993] / expect out > [9007199254740992]', "1 missing"),
         ]:
             with self.subTest(steps):
                 self.assertIn(message, self.check(COPY, steps, code=1))
+
+    def test_a_record_passes_all_stages_although_the_watermark_stands_still(self):
+        job = WINDOW.replace("(window", "(key-by :page) (window")
+        steps = 'advance watermark to 60000 / input clicks > {"at": 5, "page": "a"} / expect late'
+
+        self.assertIn("1 unexpected", self.check(job, steps, code=1))
+
+    def test_a_view_must_not_change_after_its_last_expectation(self):
+        job = CLICKS + "CREATE VIEW pages AS SELECT page, count(*) AS n FROM clicks GROUP BY page"
+        click = 'input clicks > {"ts": "2026-01-01 00:00:00", "page": "a"}'
+
+        shown = self.check(job, f'{click} / expect pages > {{"page": "a", "n": 1}} / {click}', code=1)
+
+        self.assertRegex(shown, r'after its last expectation.*\n +- {"page":"a","n":1}\n +\+ {"page":"a","n":2}')
 
     def test_the_quoted_program_does_not_match_an_expected_error(self):
         self.assertIn("another error", self.check('(if true (throw "first") (throw "second"))', "fails with second", code=1))
@@ -192,7 +207,7 @@ class Failures(WithProject):
     def test_a_malformed_file_is_refused_with_its_position(self):
         for steps in ["inptu in", "input in as messages > {}", "advance clock by soon", "advance watermark to 2026-02-30", 'input "in',
                       "end input / input in", "input in from missing", "succeeds > 1", "input in / advance clock to 5", "param =1",
-                      "advance watermark to 2 / advance watermark to 1"]:
+                      "advance watermark to 2 / advance watermark to 1", 'expect out as messages > {"value": 1, "time": 5}']:
             with self.subTest(steps):
                 self.assertRegex(self.check(COPY, steps, code=2), r"job.test:[23]:1: error")
 

@@ -122,11 +122,11 @@ final class TestProgress: StreamScript {
     private func checkSurplus(_ state: inout State) {
         for step in self.test.steps.reversed() {
             guard let list = step.expectation else { continue }
-            let rows = self.records.takeSurplus(of: list.name, asMessages: list.hasMessages)
-            guard !rows.isEmpty else { continue }
+            let (gained, lost) = self.records.takeSurplus(of: list.name, asMessages: list.hasMessages)
+            guard !gained.isEmpty || !lost.isEmpty else { continue }
             let message =
                 "\(list.name) receives more records after its last expectation; add 'expect \(list.name)' for them"
-            state.problems.append(.init([message] + list.lines("+", rows), at: step.range))
+            state.problems.append(.init([message] + list.lines("-", lost) + list.lines("+", gained), at: step.range))
         }
     }
 
@@ -136,7 +136,9 @@ final class TestProgress: StreamScript {
     func finish(hasFailed: Bool) -> [TestResult.Problem] {
         self.state.withLock { state in
             guard !hasFailed else { return state.problems }
-            if self.test.failure == nil, case let unknown = self.unknownNames(), !unknown.isEmpty { return unknown }
+            // A job that fails before its stream starts may not have named its sources and sinks.
+            let hasNames: Bool = self.test.failure == nil || state.stream != nil
+            if hasNames, case let unknown = self.unknownNames(), !unknown.isEmpty { return unknown }
             guard !state.isCut else { return state.problems }
             for step in self.test.steps.dropFirst(state.next) {
                 switch step.kind {

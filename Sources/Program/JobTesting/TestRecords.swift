@@ -105,8 +105,12 @@ final class TestRecords: Sendable {
             (topic.meaning, topic.written, exchange(&topic.checkedCount, with: topic.written.count))
         }
         guard !asMessages else { return all[checkedCount...].map(\.row) }
+        return Self.rows(meaning, of: meaning == .appends ? Array(all[checkedCount...]) : all)
+    }
+
+    private static func rows(_ meaning: Meaning, of all: [TestMessage]) -> [[UInt8]] {
         switch meaning {
-        case .appends: return all[checkedCount...].map { $0.value ?? Array("null".utf8) }
+        case .appends: return all.map { $0.value ?? Array("null".utf8) }
         case .upserts:
             let last = Dictionary(all.enumerated().map { ($1.key, $0) }) { $1 }
             return last.values.sorted().compactMap { all[$0].value }
@@ -114,10 +118,20 @@ final class TestRecords: Sendable {
         }
     }
 
-    /// Returns the rows that no expectation has consumed, unless the sink is updated.
-    func takeSurplus(of name: String, asMessages: Bool) -> [[UInt8]] {
-        asMessages || self.update(name, { $0.meaning }) == .appends
-            ? self.takeRows(of: name, asMessages: asMessages) : []
+    /// Returns the rows that a sink has gained and lost since its last expectation.
+    func takeSurplus(of name: String, asMessages: Bool) -> (gained: [[UInt8]], lost: [[UInt8]]) {
+        let (meaning, checked) = self.update(name) { ($0.meaning, Array($0.written.prefix($0.checkedCount))) }
+        let rows: [[UInt8]] = self.takeRows(of: name, asMessages: asMessages)
+        guard !asMessages, meaning != .appends else { return (rows, []) }
+        let earlier: [[UInt8]] = Self.rows(meaning, of: checked)
+        func subtracting(_ removed: [[UInt8]], from rows: [[UInt8]]) -> [[UInt8]] {
+            var counts: [[UInt8]: Int] = Dictionary(removed.map { ($0, 1) }, uniquingKeysWith: +)
+            return rows.filter { row in
+                counts[row, default: 0] -= 1
+                return counts[row, default: 0] < 0
+            }
+        }
+        return (subtracting(earlier, from: rows), subtracting(rows, from: earlier))
     }
 
     private static func rows(after changes: [TestMessage]) -> [[UInt8]] {

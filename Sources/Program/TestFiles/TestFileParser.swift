@@ -96,7 +96,9 @@ package struct TestFileParser {
             throw self.error("a record must follow 'input' or 'expect' without 'from'", help: "a step is not indented")
         }
         if self.open?.list.hasMessages == true {
-            do { _ = try TestMessage(parsing: row) } catch { throw self.error(error.message, help: TestMessage.usage) }
+            do { _ = try TestMessage(parsing: row, isExpected: self.open?.isInput == false) } catch {
+                throw self.error(error.message, help: TestMessage.usage)
+            }
         }
         self.open?.list.rows.append(row)
         self.open?.list.rowBytes = start..<next

@@ -20,7 +20,7 @@ package struct TestMessage: Sendable {
     package init(key: [UInt8]? = nil, value: [UInt8]?) { (self.key, self.value) = (key, value) }
 
     /// Parses a row of a step with `as messages`, in which a string stands for its bytes.
-    package init(parsing row: [UInt8]) throws(Invalid) {
+    package init(parsing row: [UInt8], isExpected: Bool = false) throws(Invalid) {
         func bytes(_ value: JSONValue) -> [UInt8]? {
             value == .null ? nil : Array((value.stringValue ?? value.text).utf8)
         }
@@ -31,6 +31,10 @@ package struct TestMessage: Sendable {
             switch (member.name, member.value) {
             case ("key", let value): self.key = bytes(value)
             case ("value", let value): self.value = bytes(value)
+            case ("time", _) where isExpected:
+                throw Invalid(
+                    message: "an expectation cannot compare the time of a message; remove the member \"time\""
+                )
             case ("time", .encoded(let digits)) where Int64(digits) != nil: self.time = Int64(digits)
             case ("headers", .object(let headers)): self.headers = headers.map { ($0.name, bytes($0.value)) }
             default:

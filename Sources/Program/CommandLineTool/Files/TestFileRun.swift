@@ -95,7 +95,7 @@ struct TestFileRun {
                     throw TestFileError(error.message, at: step.range)
                 }
                 for (line, row) in rows.enumerated() where list.hasMessages {
-                    do { _ = try TestMessage(parsing: row) } catch {
+                    do { _ = try TestMessage(parsing: row, isExpected: step.input == nil) } catch {
                         throw TestFileError(
                             "\(file):\(line + 1): \(error.message)",
                             help: TestMessage.usage,
