@@ -1,11 +1,13 @@
 """`weir tail` samples the records of a running stream, and `weir why` names its slowest function."""
+import contextlib
 import json
 import os
-import pathlib
+import signal
 import subprocess
 import urllib.parse
 
 import harness
+import nodes
 import serving
 from limits import WAIT_SECONDS
 
@@ -20,6 +22,9 @@ SLOW = """(define (cheap n) (+ n 1))
 (define (score n)
   (cheap
     (reduce + 0 (map (lambda (i) (mod (* i i) 7)) (range n)))))
+"""
+SLOW_SQL = """CREATE FUNCTION score(n BIGINT) RETURNS BIGINT LANGUAGE fluent AS $$(lambda (n)
+  (reduce + 0 (map (lambda (i) (mod (* i i) 7)) (range n))))$$;
 """
 
 
@@ -36,7 +41,7 @@ class Tail(harness.WithCluster):
 
     def watch(self, *arguments, job=None):
         """Starts the command, waits until it samples, and returns a function that returns what it has printed when it has ended."""
-        errors = self.write(f"{self.name}/errors-{len(os.listdir(self.directory / self.name))}", "")
+        errors = self.errors = self.write(f"{self.name}/errors-{len(os.listdir(self.directory / self.name))}", "")
         with open(errors, "w") as file:
             tail = subprocess.Popen([harness.WEIR, "tail", job or self.started, *arguments, "--server", self.nodes[-1].http],
                                     stdout=subprocess.PIPE, stderr=file, text=True)
@@ -71,7 +76,7 @@ class Tail(harness.WithCluster):
 
     def test_the_name_of_a_stream_selects_only_that_stream(self):
         second = PROCESSOR.replace("trips", "copies").replace("{output}", "{output}-2")
-        self.deploy(PROCESSOR + second, "--checkpoint-interval", "200ms")
+        self.deploy(PROCESSOR + second + "(submit-job trips) (submit-job copies)", "--checkpoint-interval", "200ms")
         serving.eventually(lambda: len(self.job(self.started).get("checkpoints", [])) == 2, "both streams have a checkpoint")
         read = self.watch("read", "-n", "2", "--json", job="copies")
 
@@ -106,6 +111,34 @@ class Tail(harness.WithCluster):
         self.append((2, "Bergen", 1))
 
         self.assertEqual([(record["time"], record["key"]) for record in self.records(late)], [(2_000, "Bergen")])
+
+    def test_a_late_record_after_a_keyed_stage_is_json(self):
+        self.deploy(PROCESSOR)
+        output, late = self.watch("-n", "1"), self.watch("late", "-n", "1")
+        self.append((1, "Oslo", 1), (70, "Oslo", 1))
+        output()
+
+        self.append((2, "Bergen", 1))
+
+        self.assertEqual([json.loads(record["record"]) for record in self.records(late)], [{"city": "Bergen", "km": 2}])
+
+    def test_why_counts_only_the_keys_of_windows_as_waiting(self):
+        self.deploy(PROCESSOR.replace("(emit {{", "(set-state 1) (emit {{"), "--checkpoint-interval", "200ms")
+
+        self.append((1, "Oslo", 1), (2, "Bergen", 1))
+
+        serving.eventually(lambda: self.job(self.started)["progress"]["streams"][0]["inputRecords"] == 2, "both records are read")
+        serving.eventually(lambda: "2 keys are waiting" in self.weir("why", self.started).stdout, "two keys are reported")
+
+    def test_the_command_reports_a_restart(self):
+        self.deploy(PROCESSOR, "--workers", "3")
+        self.watch()
+
+        for worker in nodes.workers_of(self.nodes):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(worker, signal.SIGKILL)
+
+        serving.eventually(lambda: "has restarted" in self.errors.read_text(), "the command reports the restart")
 
     def test_a_record_of_csv_has_the_fields_that_the_job_reads(self):
         self.deploy(PROCESSOR, input="in.csv", start="at,city,km\n", format=":format 'csv :header true :types {:at 'integer :km 'integer}")
@@ -201,19 +234,18 @@ class Tail(harness.WithCluster):
 
 
 class SlowFunctions(harness.WithCluster):
-    def expect_score(self, name, job, *options, feed=lambda job: None):
-        program = pathlib.Path(name).with_suffix(".fl")
-        started = self.submit(program, SLOW + job, *options)
+    def expect_score(self, program, text, line, *options, feed=lambda job: None):
+        started = self.submit(program, text, *options)
 
         def finding():
             feed(started)
             return next((line for line in self.weir("why", started).stdout.splitlines() if "takes the most time" in line), None)
 
-        self.assertRegex(serving.eventually(finding, "a function is named"), rf"the function score takes the most time: .*{program}:4 ")
+        self.assertRegex(serving.eventually(finding, "a function is named"), rf"the function score takes the most time: .*{line} ")
 
-    def test_a_stream_names_the_line_that_runs_on_any_of_its_workers(self):
+    def expect_score_of_stream(self, program, text, line):
         ride = '{"at": 1, "city": "Oslo"}\n'
-        rides = self.write("rides.jsonl", ride * 4)
+        rides = self.write(f"{program}.jsonl", ride * 4)
 
         def double_when_done(job):
             """Keeps the backlog small at any speed, because the final checkpoint of the job waits for it."""
@@ -222,13 +254,35 @@ class SlowFunctions(harness.WithCluster):
                 with open(rides, "a") as file:
                     file.write(ride * count)
 
-        self.expect_score("stream", f"""(define-stream-processor scoring :source (distributed-files "{rides}" :follow true)
-          :sink (distributed-path "{self.directory}/scores") :time :at
-          (process :city (on-event (lambda (ride) (emit (score (+ 3000000 (get ride :at))))))))""", "--workers", "3",
-                          feed=double_when_done)
+        text = text.format(input=rides, output=self.directory / f"{program}.out")
+        self.expect_score(program, text, line, "--workers", "3", "--checkpoint-interval", "1s", feed=double_when_done)
+
+    def test_a_stream_names_the_line_that_runs_on_any_of_its_workers(self):
+        self.expect_score_of_stream("stream.fl", SLOW + """(define-stream-processor scoring
+          :source (distributed-files "{input}" :follow true) :sink (distributed-path "{output}") :time :at
+          (process :city (on-event (lambda (ride) (emit (score (+ 3000000 (get ride :at))))))))""", "stream.fl:4")
+
+    def test_the_backlog_of_a_file_is_not_counted_in_bytes(self):
+        rides = self.write("backlog.jsonl", '{"at": 1}\n' * 20)
+        job = self.submit("backlog.fl", SLOW + f"""(define-stream-processor backlog :source (distributed-files "{rides}" :follow true)
+          :sink (distributed-path "{self.directory}/backlog") :time :at (map (lambda (ride) (score (+ 3000000 (get ride :at))))))""")
+
+        def is_done():
+            streams = self.job(job).get("progress", {}).get("streams", [])
+            self.assertLessEqual(max([stream["lagRecords"] or 0 for stream in streams], default=0), 20)
+            return any(stream["outputRecords"] == 20 for stream in streams)
+
+        serving.eventually(is_done, "all records are written")
+
+    def test_a_streaming_query_names_the_line_of_a_function(self):
+        self.expect_score_of_stream("stream.sql", SLOW_SQL + """CREATE TABLE rides (at BIGINT) WITH (path = '{input}', follow = true);
+          COPY (SELECT score(3000000 + at) AS score FROM rides) TO '{output}' (FORMAT json);""", "line 2 of its body")
+
+    def test_a_batch_query_names_the_line_of_a_function(self):
+        self.expect_score("batch.sql", SLOW_SQL + "SELECT sum(score(3000000 + i)) FROM range(20000) AS t(i);", "line 2 of its body")
 
     def test_a_batch_job_names_the_line(self):
         lines = self.write("lines.txt", "a\n" * 20_000)
-        self.expect_score("batch", f"""(define-mapreduce scoring :input (distributed-files "{lines}")
+        self.expect_score("batch.fl", SLOW + f"""(define-mapreduce scoring :input (distributed-files "{lines}")
           :output (distributed-path "{self.directory}/sums") :map (lambda (line) (emit line (score (+ 3000000 (count line)))))
-          :reduce (lambda (key scores) (emit key (sum scores))))""")
+          :reduce (lambda (key scores) (emit key (sum scores))))""", "batch.fl:4")

@@ -14,14 +14,17 @@ package struct RecordFilter: Sendable {
         case less = "<"
         case greater = ">"
 
-        func holds<Operand: Comparable>(_ left: Operand, _ right: Operand) -> Bool {
+        var isOrdering: Bool { ![.equal, .unequal, .different].contains(self) }
+
+        /// Returns whether the comparison holds for operands in the given order (``FilterOperand/order(to:)``).
+        func holds(for order: Int) -> Bool {
             switch self {
-            case .unequal, .different: left != right
-            case .atMost: left <= right
-            case .atLeast: left >= right
-            case .equal: left == right
-            case .less: left < right
-            case .greater: left > right
+            case .unequal, .different: order != 0
+            case .atMost: order <= 0
+            case .atLeast: order >= 0
+            case .equal: order == 0
+            case .less: order < 0
+            case .greater: order > 0
             }
         }
     }
@@ -29,7 +32,8 @@ package struct RecordFilter: Sendable {
     private struct Condition {
         let field: String
         let comparison: Comparison
-        let operand: String
+        let text: String
+        let operand: FilterOperand?
         let isQuoted: Bool
     }
 
@@ -70,7 +74,21 @@ package struct RecordFilter: Sendable {
                     && !operand.prefix(1).contains(where: "=<>".contains)
         else { throw invalid }
         let name = String(field.dropFirst(!isFieldQuoted && field.hasPrefix(":") ? 1 : 0))
-        return Condition(field: name, comparison: comparison, operand: String(operand), isQuoted: isQuoted)
+        let parsed = FilterOperand(String(operand))
+        guard parsed != nil || !comparison.isOrdering else {
+            throw Invalid(
+                message:
+                    "invalid condition '\(text)': \(comparison.rawValue) needs a number, a date or a timestamp, such as "
+                    + "2026-03-01T12:00:00Z; compare other values with = or !="
+            )
+        }
+        return Condition(
+            field: name,
+            comparison: comparison,
+            text: String(operand),
+            operand: parsed,
+            isQuoted: isQuoted
+        )
     }
 
     private static func unquoted(_ text: Substring) -> (Substring, isQuoted: Bool) {
@@ -82,8 +100,13 @@ package struct RecordFilter: Sendable {
         return (inner, true)
     }
 
-    func accepts(_ record: Value, text: String) -> Bool {
-        self.conditions.allSatisfy { Self.holds($0, for: Self.field($0.field, of: record)) }
+    var hasConditions: Bool { !self.conditions.isEmpty }
+
+    /// Tests a record; `spelt` is a copy in which numbers may be strings, so that they have all their digits.
+    func accepts(_ record: Value, spelt: Value, text: String) -> Bool {
+        self.conditions.allSatisfy {
+            Self.holds($0, for: Self.field($0.field, of: record), spelt: Self.field($0.field, of: spelt))
+        }
             && (self.text.isEmpty || Array(text.utf8).firstRange(of: self.text) != nil)
     }
 
@@ -95,20 +118,19 @@ package struct RecordFilter: Sendable {
         }
     }
 
-    private static func holds(_ condition: Condition, for value: Value) -> Bool {
-        let (comparison, operand) = (condition.comparison, condition.operand)
-        if value.has(.integer), let number = Int64(operand) { return comparison.holds(value.integer, number) }
+    private static func holds(_ condition: Condition, for value: Value, spelt: Value) -> Bool {
+        let comparison: Comparison = condition.comparison
         var json = ValueJSON()
         var buffer = ByteBuffer()
-        if !value.isText { try? json.append(value, to: &buffer) }
-        let text: String = value.isText ? value.text.string : buffer.bytes.string
-        // A field of CSV may hold a number as text.
-        if !condition.isQuoted || !value.isText, let left = Double(text), let right = Double(operand),
-            left.isFinite, right.isFinite, !value.isText || ![.equal, .unequal, .different].contains(comparison)
-        {
-            return comparison.holds(left, right)
+        if !spelt.isText { try? json.append(value, to: &buffer) }
+        let text: String = spelt.isText ? spelt.text.string : buffer.bytes.string
+        // A field of CSV may hold a number as text, but the code 007 is not equal to 7.
+        var isCode: Bool = false
+        if case .number? = condition.operand { isCode = value.isText && !comparison.isOrdering }
+        if !isCode, let order = condition.operand.flatMap({ FilterOperand(text)?.order(to: $0) }) {
+            return comparison.holds(for: order)
         }
-        guard value.isText || [.equal, .unequal, .different].contains(comparison) else { return false }
-        return comparison.holds(text, operand)
+        let isEqual: Bool = text == condition.text && !(condition.isQuoted && value.has(.nil))
+        return !comparison.isOrdering && comparison.holds(for: isEqual ? 0 : 1)
     }
 }

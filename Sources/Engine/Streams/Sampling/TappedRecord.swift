@@ -38,6 +38,8 @@ package struct TappedRecord: Sendable {
         var arena = Arena(limitBytes: Self.arenaBytes)
         var input = ByteBuffer()
         var output = ByteBuffer()
+        var quoted = ByteBuffer()
+        let hasConditions: Bool = filters.contains(where: \.hasConditions)
         return records.map { record in
             arena.reset()
             input.removeAll()
@@ -51,25 +53,39 @@ package struct TappedRecord: Sendable {
                 case .text: nil
                 }
             let value: Value = decoded ?? Value(.string, text: input.bytes)
+            var spelt: Value = value
             var json = ValueJSON()
             if record.form == .json, decoded != nil {
-                Self.append(withoutSpaces: record.bytes, to: &output)
+                Self.append(withoutSpaces: record.bytes, quotingNumbers: false, to: &output)
+                if hasConditions {
+                    quoted.removeAll()
+                    Self.append(withoutSpaces: record.bytes, quotingNumbers: true, to: &quoted)
+                    spelt = (try? JSONReader.read(quoted.bytes, in: &arena)) ?? value
+                }
             } else if (try? json.append(value, to: &output)) == nil {
                 output.removeAll()
                 output.append(json: "(a record that JSON cannot express)")
             }
             let text: String = output.bytes.string
-            return (text, filters.map { $0.accepts(value, text: value.isText ? value.text.string : text) })
+            let searched: String = value.isText ? value.text.string : text
+            return (text, filters.map { $0.accepts(value, spelt: spelt, text: searched) })
         }
     }
 
     /// Copies valid JSON into one line, because a decoded number may have lost digits.
-    private static func append(withoutSpaces json: [UInt8], to output: inout ByteBuffer) {
-        var (isInString, isEscaped): (Bool, Bool) = (false, false)
+    private static func append(withoutSpaces json: [UInt8], quotingNumbers: Bool, to output: inout ByteBuffer) {
+        var (isInString, isEscaped, isInNumber): (Bool, Bool, Bool) = (false, false, false)
         for byte in json where isInString || byte > UInt8(ascii: " ") {
+            if quotingNumbers, !isInString,
+                (isInNumber ? "-+.eE0123456789" : "-0123456789").utf8.contains(byte) != isInNumber
+            {
+                isInNumber.toggle()
+                output.append(UInt8(ascii: "\""))
+            }
             output.append(byte)
             if byte == UInt8(ascii: "\""), !isEscaped { isInString.toggle() }
             isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
         }
+        if isInNumber { output.append(UInt8(ascii: "\"")) }
     }
 }

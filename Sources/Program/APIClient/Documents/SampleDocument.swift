@@ -10,11 +10,14 @@ package struct SampleDocument: Codable, Sendable {
     package let filtered: Int64
     package let skipped: Int64
 
+    /// The number of the job's restarts, each of which interrupts the sample.
+    package let restarts: UInt32
+
     /// Whether the job has ended, so that no further records will follow.
     package let hasEnded: Bool
 
-    package init(_ sample: StageSample, watcher: UInt64, hasEnded: Bool = false) {
-        (self.watcher, self.hasEnded) = (String(watcher, radix: 16), hasEnded)
+    package init(_ sample: StageSample, watcher: UInt64, restarts: UInt32, hasEnded: Bool) {
+        (self.watcher, self.restarts, self.hasEnded) = (String(watcher, radix: 16), restarts, hasEnded)
         (self.stages, self.selected, self.records) = (sample.stages, sample.selected, sample.records)
         (self.filtered, self.skipped) = (sample.filteredCount, sample.skippedCount)
     }

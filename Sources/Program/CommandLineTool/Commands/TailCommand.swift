@@ -87,7 +87,7 @@ struct TailCommand: JobArgumentCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        var (watcher, said): (String?, Set<Remark>) = (nil, [])
+        var (watcher, restarts, said): (String?, UInt32, Set<Remark>) = (nil, 0, [])
         var (printedCount, filteredCount): (Int, Int64) = (0, 0)
         let start: Int64 = SystemMonotonicClock().milliseconds
         var answeredAt: Int64 = start
@@ -107,7 +107,10 @@ struct TailCommand: JobArgumentCommand {
             if watcher != nil, now - answeredAt > SampleQueues.leaseMilliseconds {
                 say(.paused, "note: the sample was interrupted, so records may have been left out")
             }
-            (watcher, answeredAt) = (sample.watcher, now)
+            if watcher != nil, sample.restarts > restarts {
+                console.note("note: \(self.id) has restarted, so records may be left out or repeated")
+            }
+            (watcher, restarts, answeredAt) = (sample.watcher, max(restarts, sample.restarts), now)
             said.remove(.away)
             guard !sample.hasEnded else {
                 console.note("\(self.id) has ended")

@@ -14,6 +14,12 @@ extension JobRoutes {
     func records(_ request: Request, _ context: ControlContext) async throws -> Response {
         let job: JobCatalog.Job = try await self.job(try Self.id(context))
         let (name, asked): (String, SampleRequest) = (JobName.text(of: job.id), try Self.sampleRequest(request))
+        func response(_ sample: StageSample) throws -> Response {
+            let (restarts, hasEnded): (UInt32, Bool) = (job.restarts.count, job.state.isTerminal)
+            return try Response.json(
+                SampleDocument(sample, watcher: asked.watcher, restarts: restarts, hasEnded: hasEnded)
+            )
+        }
         guard !job.state.isTerminal else {
             guard request.uri.queryParameters.get("watcher") != nil else {
                 throw Problem(
@@ -21,13 +27,13 @@ extension JobRoutes {
                     "cannot sample \(name): it has ended; weir results shows the files that it wrote"
                 )
             }
-            return try Response.json(SampleDocument(StageSample(), watcher: asked.watcher, hasEnded: true))
+            return try response(StageSample())
         }
         switch await self.jobs.sample(of: job, asked) {
         case .sample(let sample) where sample.selected.isEmpty && !sample.stages.isEmpty:
             let stages: String = sample.stages.prefix(Self.listedStageLimit).joined(separator: ", ")
             throw Problem(.badRequest, "cannot find the stage '\(asked.stage)' in \(name); its stages are \(stages)")
-        case .sample(let sample): return try Response.json(SampleDocument(sample, watcher: asked.watcher))
+        case .sample(let sample): return try response(sample)
         case .noStream:
             throw Problem(
                 .conflict,

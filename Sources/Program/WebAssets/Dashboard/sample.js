@@ -35,6 +35,8 @@ export async function followSample(job, page) {
   try {
     const reply = await request("GET", `/v1/jobs/${job.id}/records?${query.join("&")}`);
     if (!shown.isPaused) shown.records = [...shown.records, ...reply.records.map(({ json }) => json)].slice(-RECORDS_LIMIT);
+    shown.firstRestarts ??= reply.restarts;
+    shown.hasRestarted = reply.restarts > shown.firstRestarts;
     Object.assign(shown, { watcher: reply.watcher, skipped: shown.skipped + reply.skipped, problem: null });
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
@@ -64,6 +66,7 @@ export function samplePanel(job, stream, page) {
         h("button", { onclick: pause }, isPaused ? "Resume" : "Pause"),
         h("button", { onclick: () => select(job, stream, null, page) }, "Close"))),
     problem ? h("p", { key: "problem", class: "problem" }, problem) : null,
+    sample.hasRestarted ? h("p", { key: "restart", class: "hint" }, "The job has restarted, so records may be left out or repeated.") : null,
     records.length
       ? h("pre", { key: "records", class: "lines", tabindex: 0 }, records.toReversed().join("\n"))
       : h("p", { key: "wait" }, "Waiting for the next record…"),

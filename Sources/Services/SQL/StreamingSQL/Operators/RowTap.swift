@@ -5,6 +5,8 @@ internal import StreamQuery
 
 /// A tap of a query's source or stage, which copies each row as a JSON object.
 struct RowTap {
+    static let weightName: String = "_weight"
+
     let tap: RecordTap
     let fields: [Field]
 
@@ -25,7 +27,7 @@ struct RowTap {
                     return TextConversion.json(name: field.name) + ":".utf8 + (value ?? Array("null".utf8))
                 }
                 if self.showsWeights, let weight = changes.weights?.int64s[row], weight != 1 {
-                    members.append(Array(#""_weight":\#(weight)"#.utf8))
+                    members.append(Array(#""\#(Self.weightName)":\#(weight)"#.utf8))
                 }
                 return TappedRecord(.json, Array("{".utf8) + members.joined(separator: ",".utf8) + "}".utf8)
             }
