@@ -200,8 +200,8 @@ class LocalRuns(harness.WithDirectory):
         job = text(["n"], "JOIN (VALUES (%s)) AS short(km) USING (km)")
         self.resume(file, job % 1, [trip(1, "Oslo")])
 
-        self.assertNotIn("has changed", self.resume(file, "\n" + job % 1, []))
-        self.assertRegex(self.resume(file, job % 2, []), "changed since checkpoint")
+        self.assertNotIn("changed", self.resume(file, "\n" + job % 1, []))
+        self.assertRegex(self.resume(file, job % 2, []), r"info: stream \S+ resumes with a changed program")
 
     def test_a_new_aggregate_of_the_stored_rows_of_a_session_is_complete(self):
         file, _, text = query("session(trips PARTITION BY city, ts, INTERVAL '12 s')")

@@ -124,10 +124,16 @@ SAFEGUARDS = {
     "growing_state": Safeguard("warning: .*grow", *stream_only(NO_STATE, Case(LISP_TOTALS), Case(SQL_TOTALS))),
     "added_aggregate": Safeguard("", *stream_only(
         NO_STATE,
-        Case(LISP_WINDOW, r": max of \S*net_amount was added to \S+;", edit=(":total", ":most (max :net_amount) :total")),
-        Case(SQL_WINDOW, r": max\(net_amount\) was added to \S+;", edit=("sum(", "max(net_amount), sum("))), fails=True),
+        Case(LISP_WINDOW, r"warning: .* gains max of :net_amount, which is null", edit=(":total", ":most (max :net_amount) :total")),
+        Case(SQL_WINDOW, r"warning: .* gains max\(sales.net_amount\).*, which is null", edit=("sum(", "max(net_amount), sum(")))),
+    "resized_window": Safeguard("is incompatible with .* was changed to", *stream_only(
+        NO_STATE, Case(LISP_WINDOW, edit=("1 h", "2 h")), Case(SQL_WINDOW, edit=("1 hour", "2 hours"))), fails=True),
     "edited_step": Safeguard("warning: .* changed since checkpoint", *stream_only(
-        NO_STATE, Case(LISP_WINDOW, edit=("* 2", "* 100")), Case(SQL_WINDOW, edit=("2 *", "100 *")))),
+        NO_STATE,
+        Case(LISP_WINDOW, edit=("* 2", "* 100")),
+        Case(SQL_WINDOW, edit=("GROUP BY", "WHERE net_amount > 1 GROUP BY")))),
+    "edited_aggregate": Safeguard("warning: .* loses sum.*, and gains .*, which is null", *stream_only(
+        NO_STATE, Case(LISP_WINDOW, edit=("(sum :cents)", "(sum :net_amount)")), Case(SQL_WINDOW, edit=("2 *", "100 *")))),
     "removed_timer": Safeguard("warning: .*the on-timer of .* was removed", *stream_only(
         NO_STATE,
         Case(lisp(f"sales (process :shop (on-event (lambda (sale) (set-timer {2 * TIME}))) {ON_TIMER})"),

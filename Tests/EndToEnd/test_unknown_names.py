@@ -117,7 +117,7 @@ class UnknownNames(harness.WithDirectory):
     def test_the_check_for_repetitions_knows_every_alias(self):
         names = {tuple(sorted(name["name"] for name in argument["names"])) for _, arguments in self.commands() for argument in arguments
                  if argument["kind"] == "option" and not argument["isRepeating"] and len(argument["names"]) > 1}
-        self.assertEqual(names, {("processes", "workers")})
+        self.assertEqual(names, {("processes", "workers"), ("limit", "n")})
 
     def test_statements_report_an_unknown_name(self):
         for statement in STATEMENTS:

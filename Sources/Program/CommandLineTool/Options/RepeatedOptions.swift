@@ -4,7 +4,7 @@ import Foundation
 /// A check for options that are given several values, of which the argument parser silently keeps one.
 enum RepeatedOptions {
     /// The options that are a second name for an option with a single value.
-    private static let aliases = ["--workers": "--processes"]
+    private static let aliases = ["--workers": "--processes", "-n": "--limit"]
 
     /// Returns a warning for each option that loses a value.
     ///

@@ -38,6 +38,7 @@ package struct StreamLaunch: Sendable {
         let (name, observer) = (stream.name, self.observer)
         var options = try self.streaming.options(of: name, self.settings, incarnation: incarnation)
         options.warn = { observer.log(.warning, "stream \(name): \($0)") }
+        options.inform = { observer.log(.info, "stream \(name) \($0)") }
         options.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
         options.sampled = self.streaming.sampled
         adjust(&options)

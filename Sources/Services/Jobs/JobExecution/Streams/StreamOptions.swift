@@ -67,6 +67,9 @@ package struct StreamOptions: Sendable {
     /// The callback that receives the warnings that `--quiet` does not suppress, or nil to use ``warn``.
     package var warnOfWrongResults: (@Sendable (String) -> Void)?
 
+    /// The callback that receives a predicate about the stream, for a fact that needs no action.
+    var inform: @Sendable (String) -> Void = { _ in }
+
     /// A warning that was determined before the run started.
     package var note: String?
 

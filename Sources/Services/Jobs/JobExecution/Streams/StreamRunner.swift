@@ -117,7 +117,7 @@ struct StreamRunner {
             job.warnings.report(.init(.changedDefinitions, .problem, text))
         }
         if let text = self.recovery.changedAggregates { job.warnings.report(.init(.changedDefinitions, .note, text)) }
-        if let text = self.recovery.changedProgram { job.warnings.report(.init(.other, .note, text)) }
+        if let text = self.recovery.changedProgram { job.options.inform(text) }
     }
 
     mutating func run() {

@@ -85,13 +85,15 @@ package struct StateComparison {
         return texts.isEmpty ? nil : "after checkpoint \(self.number), " + texts.joined(separator: "; ")
     }
 
-    /// A note for any change of the program, because the other hashes omit lookups, unions and the options of sources.
+    /// A predicate about a stream whose program has changed in any way, which is usually harmless.
+    ///
+    /// The other hashes omit lookups, unions and the options of sources.
     package var programNote: String? {
         guard self.hasChanged(CodeFingerprint.text, of: CodeFingerprint.program),
             self.stored.ownerIDs.subtracting(self.lost).contains(where: { self.stored.operators[$0] != nil })
         else { return nil }
-        return "the program has changed since checkpoint \(self.number), and the restored state has the records before "
-            + "that checkpoint as the earlier version processed them"
+        return "resumes with a changed program, and its state has the records before checkpoint \(self.number) as the "
+            + "earlier program processed them"
     }
 
     /// The maximum number of changed definitions that a warning names.
