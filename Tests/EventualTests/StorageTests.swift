@@ -103,6 +103,8 @@ import Testing
 
     @Test func `a full disk refuses writes with a clear error, serves reads, and loses nothing`() throws {
         let (refusal, value) = try self.withStore { store, map in
+            // The store writes when it starts, and a failure of that write would refuse the increment.
+            try store.flush()
             self.disk.failure = EnvironmentError("write", reason: .noSpace, detail: "No space left on device (ENOSPC)")
             try store.write(.increment(1), to: [1], in: map)
             _ = try? store.flush()
