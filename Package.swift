@@ -19,6 +19,9 @@ let strict: [SwiftSetting] = [
 /// Compiles a target without optimisation, which takes a third of the time.
 let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .release))
 
+/// Starts each function on a cache line, so that its speed does not depend on the size of unrelated code.
+let aligned = SwiftSetting.unsafeFlags(["-Xllvm", "-align-all-functions=6"], .when(configuration: .release))
+
 /// Returns a target in a folder below `Sources/`, named after that folder.
 ///
 /// A cold target runs no code per record, message, checkpoint, key-value request or simulated step, so it is not
@@ -27,6 +30,7 @@ func target(
     _ folder: String,
     _ dependencies: [Target.Dependency] = [],
     isCold: Bool = false,
+    isAligned: Bool = false,
     exclude: [String] = []
 ) -> Target {
     .target(
@@ -34,13 +38,18 @@ func target(
         dependencies: dependencies,
         path: "Sources/\(folder)",
         exclude: exclude,
-        swiftSettings: isCold ? strict + [unoptimised] : strict
+        swiftSettings: strict + (isCold ? [unoptimised] : []) + (isAligned ? [aligned] : [])
     )
 }
 
-/// Returns a C target that links the given system libraries.
+/// Returns a C target that links the given system libraries, and whose functions are ``aligned``.
 func cTarget(_ name: String, links libraries: String...) -> Target {
-    .target(name: name, path: "Sources/Base/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
+    .target(
+        name: name,
+        path: "Sources/Base/C/\(name)",
+        cSettings: [.unsafeFlags(["-falign-functions=64"])],
+        linkerSettings: libraries.map { .linkedLibrary($0) }
+    )
 }
 
 func systemLibrary(_ name: String, pkgConfig: String?, debian: String) -> Target {
@@ -196,7 +205,8 @@ let engine: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
             "Calendars", "Counters", "Encodings", "MemoryShare", "Pieces", "SimulationSwitch",
-        ]
+        ],
+        isAligned: true
     )
 ]
 
@@ -311,7 +321,8 @@ let services: [Target] = [
     ),
     target(
         "Services/Actors/ActorsCore",
-        ["CoreTypes", "WireFormat", "FluentSyntax", "Engine", "DataCore", deque, heap]
+        ["CoreTypes", "WireFormat", "FluentSyntax", "Engine", "DataCore", deque, heap],
+        isAligned: true
     ),
     target(
         "Services/Actors/ActorSimulation",
@@ -322,7 +333,8 @@ let services: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "Engine", "ClusterService", "DataCore", "DataService", "ActorsCore",
             "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore", "Locks",
-        ]
+        ],
+        isAligned: true
     ),
     target("Services/Serving/ServingCore", ["CoreTypes", "Encodings", "WireFormat", "FluentSyntax", "Engine"]),
     target(
