@@ -118,7 +118,8 @@ extension Machine where Host: ~Copyable {
                 unsafe pc = self.leave()
                 unsafe registers = Registers(self.stack + self.base)
                 registers[self.returned] = value
-            case .builtin, .binary: unsafe try self.perform(i, registers, pc)
+            case .builtin: unsafe try self.perform(i, registers, pc)
+            case .binary: if !registers.takeModulo(i) { unsafe try self.perform(i, registers, pc) }
             case .element: if !registers.loadElement(i) { unsafe try self.perform(i, registers, pc) }
             case .field:
                 if unsafe !registers.loadField(i, named: constants[Int(i.c)]) {

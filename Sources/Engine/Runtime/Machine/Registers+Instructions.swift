@@ -1,3 +1,5 @@
+internal import FluentSyntax
+
 /// The common cases of instructions that only read and write registers.
 ///
 /// Each method returns false, and changes nothing, for any other case.
@@ -25,6 +27,16 @@ extension Registers {
     func loadElement(_ i: Instruction) -> Bool {
         guard self[i.b].has(.list), Int(i.c) < self[i.b].count else { return false }
         self[i.a] = self[i.b].elements[Int(i.c)]
+        return true
+    }
+
+    /// Performs `mod` for integers that are not negative, and returns false in any other case.
+    @inline(__always)
+    func takeModulo(_ i: Instruction) -> Bool {
+        let (left, right): (Value, Value) = (self[i.b], self[i.c])
+        guard i.operation == .modulo, left.has(.integer), right.has(.integer), left.integer >= 0, right.integer > 0
+        else { return false }
+        self[i.a] = Value(left.integer % right.integer)
         return true
     }
 

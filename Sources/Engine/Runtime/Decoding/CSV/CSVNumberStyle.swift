@@ -49,6 +49,10 @@ package enum CSVNumberStyle: Hashable, Sendable {
             return Self.point.float(of: text)
         case .unclear: return Self.common(Self.point.float(of: text), Self.comma.float(of: text))
         case .point, .comma:
+            // Most numbers have no thousands separator, and need no copy.
+            if self == .point, text.count <= Self.textBytesLimit, let float = NumberText.float(of: text) {
+                return Value(float)
+            }
             return self.withPlainDigits(of: text) { digits in NumberText.float(of: digits).map { Value($0) } }
         }
     }
