@@ -16,6 +16,18 @@ import Testing
         #expect(result.outcome.description == "5000")
     }
 
+    @Test(arguments: ["[]", "(set)"])
+    func `a collection still grows in linear steps in the second half of the memory limit`(empty: String) {
+        let limits = MachineLimits(steps: 2_000_000, memoryBytes: 1 << 20)
+
+        let result = MachineRunner.run(
+            "(count (reduce (lambda (r i) (conj r [i])) \(empty) (range 18000)))",
+            limits: limits
+        )
+
+        #expect(result.outcome.description == "18000")
+    }
+
     @Test func `a sum of integers does not build its list`() {
         let result = MachineRunner.run("(sum (for (i (range 100000)) 2))", limits: MachineLimits(memoryBytes: 64 << 10))
 

@@ -97,7 +97,7 @@ package struct Arena: ~Copyable {
         return true
     }
 
-    /// Excludes a part of the last allocation from ``usedBytes``, which must remain positive.
+    /// Excludes bytes from ``usedBytes``, which must be positive again when the allocation is complete.
     mutating func discount(_ byteCount: Int) { self.usedBytes -= byteCount }
 
     /// Frees all values in the arena.

@@ -186,8 +186,15 @@ extension Arena {
     /// A program therefore fits in the limit if it would fit without buffers.
     mutating func buffer(copying collection: Value, capacity: Int, countedParts: Int) -> CollectionBuffer? {
         let countedBytes: Int = self.usedBytes + countedParts * MemoryLayout<Value>.stride
-        guard let buffer = CollectionBuffer(copying: collection, capacity: capacity, in: &self) else { return nil }
-        self.discount(self.usedBytes - countedBytes)
+        var buffer: CollectionBuffer? = CollectionBuffer(copying: collection, capacity: capacity, in: &self)
+        if buffer == nil, countedParts > 0, countedBytes <= self.limitBytes {
+            // Without any spare capacity, every append in the second half of the limit would copy the collection.
+            let (count, usedBytes): (Int, Int) = (countedParts / (collection.has(.map) ? 2 : 1), self.usedBytes)
+            self.discount(usedBytes + self.limitBytes)
+            buffer = CollectionBuffer(copying: collection, capacity: min(capacity, count + count / 8), in: &self)
+            self.discount(self.usedBytes - usedBytes)
+        }
+        if buffer != nil { self.discount(self.usedBytes - countedBytes) }
         return buffer
     }
 
