@@ -60,7 +60,13 @@ extension BuiltinCall {
     }
 
     func spreadResult() throws(EvaluationError) -> ReferenceValue {
-        let values: [Double] = try self.numbers(try self.elements(0)).map(\.double)
+        let numbers = try self.numbers(try self.elements(0))
+        let values: [Double] = numbers.map { number in
+            guard case (.integer(let own), .integer(let first)) = (number, numbers[0]) else {
+                return number.double - numbers[0].double
+            }
+            return Double(Int128(own) - Int128(first))
+        }
         var (mean, squares): (Double, Double) = (0, 0)
         for (index, value) in values.enumerated() {
             let earlier: Double = mean

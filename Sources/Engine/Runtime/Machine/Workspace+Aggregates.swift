@@ -7,6 +7,8 @@ struct Aggregate: ~Copyable {
     var sum = NumberSum()
     /// The mean so far, and the sum of the squared deviations from it.
     var moments: (mean: Double, squares: Double) = (0, 0)
+    /// The first number, to which ``moments`` is relative, so that large values with a small spread keep their digits.
+    var origin: (float: Double, integer: Int64?) = (0, nil)
     /// The smallest or largest value so far.
     ///
     /// The caller must protect it from garbage collection.
@@ -150,7 +152,12 @@ extension Workspace {
             if wins || (value.isNaN && !aggregate.kept.isNaN) { aggregate.kept = value }
         case .standardDeviation, .variance:
             // Welford's method, which SQL also uses, does not subtract large sums from each other.
-            let number: Double = try self.number(value, builtin)
+            var number: Double = try self.number(value, builtin)
+            if aggregate.count == 1 { aggregate.origin = (number, value.has(.integer) ? value.integer : nil) }
+            number -= aggregate.origin.float
+            if let first = aggregate.origin.integer, value.has(.integer) {
+                number = Double(Int128(value.integer) - Int128(first))
+            }
             let delta: Double = number - aggregate.moments.mean
             aggregate.moments.mean += delta / Double(aggregate.count)
             aggregate.moments.squares += delta * (number - aggregate.moments.mean)
