@@ -30,7 +30,7 @@ package struct RecordPlace: Hashable, Sendable {
 
     /// The offset of the record's first byte.
     ///
-    /// For a compressed file, it is an offset in the decompressed data.
+    /// For a compressed file, it is an offset in the decompressed data. It is -1 if the record was computed.
     package let offset: Int64
 
     package init(resource: String, offset: Int64) {

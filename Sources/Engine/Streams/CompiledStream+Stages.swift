@@ -284,7 +284,7 @@ extension CompiledStream {
             probe: compiled.probe,
             usesSource: options.usesSource,
             policy: self.policy,
-            name: "the records of \(self.name)",
+            name: "the end of \(self.name)",
             deadLetters: deadLetters
         )
     }

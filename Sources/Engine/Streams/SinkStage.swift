@@ -102,7 +102,7 @@ package struct SinkStage: ~Copyable {
         _ records: EmittedRecords,
         _ index: Int
     ) throws(EngineError) {
-        let place = RecordPlace(resource: self.name, offset: Int64(mark))
+        let place = RecordPlace(resource: self.name, offset: -1)
         guard self.policy.passes(over: error) else { throw .evaluation(error, place) }
         self.output.truncate(to: mark)
         self.rejectedCount += 1

@@ -118,7 +118,7 @@ package struct FailureText {
 
     /// Describes the position of a record, with its line number if that can be found.
     private static func text(of place: RecordPlace, _ line: RecordExcerpt.Line?) -> String {
-        if place.isGroup { return place.resource }
+        if place.isGroup || place.offset < 0 { return place.resource }
         if let line, line.isRow { return "row \(line.number) of \(place.resource)" }
         let start = line.map { "line \($0.number) of " } ?? ""
         return "\(start)\(place.resource), offset \(place.offset)"
