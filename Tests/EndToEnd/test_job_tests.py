@@ -49,6 +49,16 @@ class Projects(WithProject):
                 self.assertNotIn("warning", self.weir("check", job) + self.weir(*command.split()))
                 self.assertEqual(sum(len(part.read_text().splitlines()) for part in self.folder.glob("output/part-*")), 3)
 
+    def test_a_new_project_is_formatted(self):
+        self.weir("init", "--language", "sql")
+
+        self.assertEqual(self.weir("fmt", "--check", "clicks.sql"), "")
+
+    def test_init_names_a_file_in_the_path_of_its_folder(self):
+        (self.folder / "taken").touch()
+
+        self.assertIn("'taken' is not a directory", self.weir("init", "taken/clicks", code=1))
+
     def test_init_creates_nothing_if_a_file_exists(self):
         (self.folder / "clicks.test").write_text("mine")
 

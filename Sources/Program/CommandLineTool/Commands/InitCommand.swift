@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import PathCalls
 
 /// `weir init [FOLDER]`, which creates a small project.
 struct InitCommand: ToolCommand {
@@ -40,7 +41,10 @@ struct InitCommand: ToolCommand {
                 try Data((file.text + "\n").utf8).write(to: url, options: .withoutOverwriting)
             } catch {
                 for created in files[..<index] { try? FileManager.default.removeItem(atPath: created.path) }
-                console.note("error: cannot create '\(file.path)': \(error.localizedDescription)")
+                let ends = file.path.indices.filter { file.path[$0] == "/" }
+                let obstacle: String? = ends.map { String(file.path[..<$0]) }.first(where: PathCalls.isRegularFile)
+                let reason: String? = obstacle.map { "'\($0)' is not a directory" }
+                console.note("error: cannot create '\(file.path)': \(reason ?? error.localizedDescription)")
                 return .failed
             }
         }

@@ -72,10 +72,10 @@ enum ProjectTemplate: String, CaseIterable, ExpressibleByArgument {
     private static let statements = """
         -- To use Kafka, write WITH (connector = 'kafka', brokers = 'localhost:9092', topic = 'clicks').
         CREATE TABLE clicks (ts TIMESTAMP, page TEXT, WATERMARK FOR ts AS ts - INTERVAL '2 s')
-          WITH (path = 'input/*.jsonl', follow = true);
+        WITH (path = 'input/*.jsonl', follow = true);
 
         CREATE TABLE pages (minute TIMESTAMP, page TEXT, clicks BIGINT)
-          WITH (path = 'output', format = 'json');
+        WITH (path = 'output', format = 'json');
 
         INSERT INTO pages
         SELECT window_start, page, count(*)
