@@ -195,14 +195,6 @@ class LocalRuns(harness.WithDirectory):
                 self.assertNotIn("mixes", self.resume(file, function % "; a comment\n1" + job, [], folder=self.folder / name))
                 self.assertIn("the function scaled changed", self.resume(file, function % "2" + job, [], folder=self.folder / name))
 
-    def test_any_other_change_of_a_program_with_state_is_noted(self):
-        file, _, text = TUMBLE
-        job = text(["n"], "JOIN (VALUES (%s)) AS short(km) USING (km)")
-        self.resume(file, job % 1, [trip(1, "Oslo")])
-
-        self.assertNotIn("changed", self.resume(file, "\n" + job % 1, []))
-        self.assertRegex(self.resume(file, job % 2, []), r"info: stream \S+ resumes with a changed program")
-
     def test_a_new_aggregate_of_the_stored_rows_of_a_session_is_complete(self):
         file, _, text = query("session(trips PARTITION BY city, ts, INTERVAL '12 s')")
         self.resume(file, text(["km"]), [trip(1, "Oslo", km=2)])

@@ -11,6 +11,7 @@ FLUENT = """(define-stream-processor counts :source (distributed-files "{name}/i
 SQL = """CREATE TABLE clicks (ts TIMESTAMP, page TEXT, WATERMARK FOR ts AS ts) WITH (path = 'sql/in/*.jsonl', follow = true);
   COPY (SELECT window_start, page, count(*) AS n FROM tumble(clicks, ts, INTERVAL '{size}')
         GROUP BY window_start, window_end, page) TO 'sql/out' (FORMAT json);"""
+BARE = SQL.replace("sql/", "bare/").replace("COPY (", "").replace(") TO 'bare/out' (FORMAT json)", "")
 
 
 def fluent(name, size="1 min", steps="", pattern="*.jsonl"):
@@ -53,11 +54,19 @@ class JobPlans(harness.WithCluster):
         plan = self.plan("changed.fl", fluent("changed", steps="(map (lambda (click) (assoc click :page 1)))", pattern="a*"))
 
         self.assertEqual(plan["source", "distributed-files"][0], "changed")
-        self.assertIn("mixes keys or values", plan["state", "window"][1])
+        self.assertIn("the code of a step changed, so it mixes keys or values", plan["state", "window"][1])
+
+    def test_a_changed_filter_is_named(self):
+        self.deploy("filtered.fl", fluent("filtered"))
+
+        plan = self.plan("filtered.fl", fluent("filtered", steps="(filter :page)"))
+
+        self.assertEqual(plan["state", "window"], ("kept", "its changed filters or inputs apply only to later records"))
 
     def test_a_refusal_is_that_of_the_replacement(self):
         for file, old, new in [("refused.fl", fluent("refused"), fluent("refused", "2 min")),
-                               ("sql.sql", SQL.format(size="1 min"), SQL.format(size="2 min"))]:
+                               ("sql.sql", SQL.format(size="1 min"), SQL.format(size="2 min")),
+                               ("bare.sql", BARE.format(size="1 min"), BARE.format(size="2 min"))]:
             with self.subTest(file):
                 self.deploy(file, old)
                 self.assertEqual({outcome for (kind, _), (outcome, _) in self.plan(file, old).items() if kind != "job"}, {"kept"})

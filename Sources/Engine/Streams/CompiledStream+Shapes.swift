@@ -24,7 +24,7 @@ extension CompiledStream {
         let graph: StreamGraph = self.graph
         let aggregated: Set<StreamGraph.Producer> = graph.producers { $0.keyed == nil }
         for (index, stage) in graph.stages.enumerated() {
-            guard let id = stage.operatorID, self.plan.definition.groupingInputs[id] != nil,
+            guard let id = stage.operatorID, self.plan.definition.stateInputs[id]?.grouping != nil,
                 let windows = self.stages[index].window?.windows
             else { continue }
             let aggregates = windows.layout.results.map { result in

@@ -141,6 +141,8 @@ package struct StreamFormats: Sendable {
         do { source = try self.connectors.makeSource(settings) } catch { throw QueryError(error) }
         var streaming = StreamProperties(name: reference.tableName ?? source.summary, isBounded: !options.isUnbounded)
         (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
+        let dialect: [String] = format == "csv" ? formatOptions.map { "\($0.key) \($0.value.text ?? "")" } : []
+        streaming.format = ([format] + dialect.sorted()).joined(separator: " ")
         if !reference.primaryKey.isEmpty, options.isDebezium || options.traits.hasUpserts {
             streaming.changes = .upserts
         } else if options.isDebezium {

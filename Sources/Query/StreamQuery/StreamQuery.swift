@@ -94,6 +94,8 @@ package struct StreamQuery: Sendable {
         package var updates = false
         /// A description of each step, with column names, for use in plans and status reports.
         package var labels: [String] = []
+        /// The texts of the lookups and join conditions that produce the rows, by the description that a warning uses.
+        package var definitions: [String: Set<String>] = [:]
 
         package var hasFilter: Bool {
             self.steps.contains { if case .filter(let conditions, _) = $0 { !conditions.isEmpty } else { false } }
@@ -127,6 +129,8 @@ package struct StreamQuery: Sendable {
         package var fingerprint: UInt64?
         /// A hash of the aggregate calls, including the constants that `shape` and `fingerprint` omit.
         package var callsFingerprint: UInt64?
+        /// For each input value, a hash of the aliases and union branches that supply it, which `shape` omits.
+        package var originFingerprints: [String: UInt64] = [:]
         /// The parts of a window's `shape`, and a `fingerprint` that does not depend on its calls.
         package var windowSignature: (frame: String, calls: [String], fingerprint: UInt64)?
 

@@ -48,6 +48,9 @@ package struct StreamProperties: Hashable, Sendable {
     package var primaryKey: [Int] = []
     package var watermark: Watermark?
 
+    /// The name of the format and, for CSV, its options.
+    package var format: String = ""
+
     /// Whether the table is a materialized view, whose exact changes are the differences between its checkpoints.
     package var isView = false
 

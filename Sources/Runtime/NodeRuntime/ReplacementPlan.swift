@@ -79,8 +79,10 @@ package struct PlannedChange: Sendable {
             to: new.fingerprints,
             hasOtherAggregates: change != nil
         )
-        let doubt = "the code that computes it has changed, so it mixes keys or values of both versions"
-        let remarks: [String?] = [change?.effect.map { "it \($0)" }, names.isEmpty ? nil : doubt]
+        let doubt = "\(StateComparison.list(names)) changed, so it mixes keys or values of both versions"
+        let isSelected: Bool = StateComparison.hasOtherSelection(id, from: old.fingerprints, to: new.fingerprints)
+        let selection: String? = isSelected ? "its changed filters or inputs apply only to later records" : nil
+        let remarks: [String?] = [change?.effect.map { "it \($0)" }, names.isEmpty ? selection : doubt]
         return PlannedChange("state", name, "kept", remarks.compactMap(\.self).joined(separator: "; "))
     }
 }

@@ -28,6 +28,14 @@ struct StateFingerprints {
         return search.texts.mapValues { self.hash($0.sorted().joined(separator: "\n")) }
     }
 
+    /// Returns one hash of the parts and of everything that their functions depend on.
+    static func of(_ parts: Set<StateInputs.Part>, parameters: [String: String]) -> UInt64 {
+        let texts: [String] = parts.map { part in
+            part.text + (part.function.map { " \(self.whole([$0], parameters: parameters))" } ?? "")
+        }
+        return self.hash(Set(texts).sorted().joined(separator: "\n"))
+    }
+
     /// Returns a hash of the functions' own code, in order.
     static func code(of functions: [Closure]) -> UInt64 {
         let texts = functions.map { function in
@@ -63,6 +71,22 @@ struct StateFingerprints {
             return ((isFunction ? [] : [value.sourceText]) + functions).joined(separator: " ")
         }
         return texts.isEmpty ? nil : self.hash(texts.joined(separator: "\n"))
+    }
+
+    /// Returns a hash of all values that the functions reach through captures, in order.
+    ///
+    /// The closures of one lambda capture different values under one name, which ``of(_:parameters:)`` cannot tell apart.
+    static func reachedCaptures(of functions: [Closure]) -> UInt64 {
+        var (texts, seen): ([String], Set<Closure>) = ([], [])
+        var pending: [(closure: Closure, outer: [String: Constant])] = functions.map { ($0, [:]) }
+        while seen.count < self.countLimit, let (closure, outer) = pending.popLast() {
+            let (body, globals) = (closure.lambda.body, closure.globals.merging(outer) { own, _ in own })
+            let used = zip(closure.lambda.captured, closure.captured).filter { body.useCount(of: $0.0) > 0 }.map(\.1)
+            texts += used.map { $0.closures.isEmpty ? $0.sourceText : "\($0.closures.map(\.lambda.canonicalText))" }
+            guard seen.insert(closure).inserted else { continue }
+            pending += (used + body.globalNames.compactMap { globals[$0] }).flatMap(\.closures).map { ($0, globals) }
+        }
+        return self.hash(texts.joined(separator: "\n"))
     }
 
     private init(parameters: [String: String], pending: [(closure: Closure, outer: [String: Constant])]) {
@@ -117,7 +141,7 @@ struct StateFingerprints {
     /// Returns the 64-bit FNV-1a hash of the text.
     ///
     /// Source: Fowler, Noll and Vo.
-    fileprivate static func hash(_ text: String) -> UInt64 {
+    private static func hash(_ text: String) -> UInt64 {
         text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
     }
 }
@@ -125,6 +149,7 @@ struct StateFingerprints {
 /// The names under which a checkpoint stores the hashes of an operator's own code.
 package enum CodeFingerprint {
     package static let steps = "the code of a step"
+    static let captures = "a captured value"
     package static let timer = "on-timer"
 
     /// The name that replaces an operator's ID for the hash of the whole program, and the name of that hash.
@@ -138,24 +163,28 @@ package enum CodeFingerprint {
 
     /// Returns the name of the hashes that are compared instead of all others if a window's aggregates have changed.
     package static func grouping(_ operatorID: String) -> String { "grouping of \(operatorID)" }
+
+    /// Returns the name of the hash of the sources and filters before an operator, whose change causes no warning.
+    package static func selection(_ operatorID: String) -> String { "selection of \(operatorID)" }
 }
 
 extension StreamPlan {
     mutating func setFingerprints(parameters: [String: String]?) {
-        for (id, functions) in self.definition.stateInputs {
-            self.fingerprints[id] = StateFingerprints.of(functions, parameters: parameters ?? [:])
-            self.fingerprints[CodeFingerprint.owner(id)] = [
-                CodeFingerprint.steps: StateFingerprints.code(of: functions)
+        let parameters: [String: String] = parameters ?? [:]
+        for (id, inputs) in self.definition.stateInputs {
+            let dependencies: [String: UInt64] = StateFingerprints.of(inputs.functions, parameters: parameters)
+            var code = inputs.definitions.mapValues { StateFingerprints.of($0, parameters: parameters) }
+            code[CodeFingerprint.steps] = StateFingerprints.code(of: inputs.functions)
+            code[CodeFingerprint.captures] = StateFingerprints.reachedCaptures(of: inputs.functions)
+            self.fingerprints[id] = dependencies
+            self.fingerprints[CodeFingerprint.owner(id)] = code
+            self.fingerprints[CodeFingerprint.selection(id)] = [
+                CodeFingerprint.text: StateFingerprints.of(inputs.selection, parameters: parameters)
             ]
-        }
-        for (id, functions) in self.definition.groupingInputs {
-            let code: [String: UInt64] = [CodeFingerprint.steps: StateFingerprints.code(of: functions)]
-            self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(self.fingerprints[id] ?? [:]) { $1 }
-        }
-        for (id, fields) in self.definition.earlierFields {
-            for owner in [CodeFingerprint.owner(id), CodeFingerprint.grouping(id)] {
-                self.fingerprints[owner]?.merge(fields.mapValues(StateFingerprints.hash)) { $1 }
-            }
+            guard let grouping = inputs.grouping else { continue }
+            code[CodeFingerprint.steps] = StateFingerprints.code(of: grouping)
+            code[CodeFingerprint.captures] = StateFingerprints.reachedCaptures(of: grouping)
+            self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(dependencies) { $1 }
         }
         for stage in self.graph.stages {
             guard let id = stage.operatorID, case .process(let functions) = stage.keyed?.operation,
@@ -179,39 +208,6 @@ extension DataflowDefinition.Query {
         let lambda = Lambda(name: "", parameters: [], body: body, captured: [], range: self.range)
         return Closure(lambda: lambda, captured: [], globals: [:])
     }
-}
-
-extension StreamProcessing {
-    /// The functions that compute the keys and values of each stateful operator.
-    ///
-    /// Filters are excluded.
-    var stateInputs: [String: [Closure]] {
-        var inputs: [String: [Closure]] = [:]
-        var upstream: [Closure] = []
-        for stage in self.stages {
-            switch stage.operation {
-            case .process(let functions): upstream += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
-            case .pass, .deduplicate, .join: break
-            }
-            let keys = stage.group.keys + (stage.sides?.rightGroup.keys ?? [])
-            if let id = stage.operatorID {
-                inputs[id] = self.transformations(upTo: stage.stepCount) + upstream + keys.map(\.function.asClosure)
-            }
-            if case .join(let join) = stage.operation { upstream.append(join.function) }
-        }
-        guard !self.aggregates.isEmpty else { return inputs }
-        let own = self.group.keys.map(\.function) + self.aggregates.compactMap(\.input)
-        inputs[StreamDefinition.windowOperatorID] =
-            self.transformations(upTo: self.steps.count) + upstream + own.map(\.asClosure)
-        return inputs
-    }
-
-    var groupingInputs: [String: [Closure]] {
-        let id: String = StreamDefinition.windowOperatorID
-        return self.stateInputs[id].map { [id: $0.dropLast(self.aggregates.count { $0.input != nil })] } ?? [:]
-    }
-
-    private func transformations(upTo count: Int) -> [Closure] { self.steps.prefix(count).transformations }
 }
 
 extension Sequence<ProcessingStep> {

@@ -44,7 +44,8 @@ extension JobOptionReader {
             settings: settings,
             range: self.range
         )
-        (definition.stateInputs, definition.groupingInputs) = (functions.stateInputs, functions.groupingInputs)
+        definition.stateInputs = functions.stateInputs
+        for id in functions.stateInputs.keys { definition.stateInputs[id]?.add(source: input, named: nil, settings) }
         definition.traces = functions.traces
         self.checkMessageOptions(of: definition)
         return definition

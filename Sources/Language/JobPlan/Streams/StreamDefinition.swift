@@ -50,15 +50,8 @@ package struct StreamDefinition: Sendable {
     /// Another process can rebuild the definition from these and the program source.
     package internal(set) var optionValues: [String: Constant] = [:]
 
-    /// The functions that compute each stateful operator's keys and values, indexed by the operator's name in
-    /// checkpoints.
-    var stateInputs: [String: [Closure]] = [:]
-
-    /// The same for each window that has an `aggregate` form, without the inputs of its aggregates.
-    package internal(set) var groupingInputs: [String: [Closure]] = [:]
-
-    /// For each stateful operator of a dataflow, the identities of the aggregates in the fields of earlier windows.
-    var earlierFields: [String: [String: String]] = [:]
+    /// What determines each stateful operator's state, indexed by the operator's name in checkpoints.
+    package internal(set) var stateInputs: [String: StateInputs] = [:]
 
     /// The step traces of a processor: one for the steps before the first keyed stage, and one after each stage.
     var traces: [StepTrace] = []

@@ -13,11 +13,8 @@ struct StreamFunctions {
     /// See ``StreamDefinition/grouping``.
     let grouping: String
 
-    /// The functions that compute each stateful operator's keys and values.
-    ///
-    /// See ``StreamDefinition``.
-    var stateInputs: [String: [Closure]] = [:]
-    var groupingInputs: [String: [Closure]] = [:]
+    /// What determines each stateful operator's state, apart from the source.
+    var stateInputs: [String: StateInputs] = [:]
     var traces: [StepTrace] = []
 }
 
@@ -35,7 +32,10 @@ extension JobOptionReader {
             reduce: .general(reduce ?? Self.passingReduce(at: self.range)),
             grouping: map.emissionText,
             stateInputs: [
-                StreamDefinition.windowOperatorID: [map.emittedPart] + (reduce.map { [$0.aggregatedPart] } ?? [])
+                StreamDefinition.windowOperatorID: StateInputs(
+                    functions: [map.emittedPart] + (reduce.map { [$0.aggregatedPart] } ?? []),
+                    selection: [StateInputs.Part("map", map)]
+                )
             ]
         )
     }

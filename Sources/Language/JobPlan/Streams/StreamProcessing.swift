@@ -148,7 +148,6 @@ struct StreamProcessing {
             reduce: columns.map { .aggregates(self.windowAggregates(over: $0), result: self.result) },
             grouping: self.group.text,
             stateInputs: self.stateInputs,
-            groupingInputs: self.groupingInputs,
             traces: zip(starts, ends).map { StepTrace(self.steps[$0..<$1], range: self.range) }
         )
     }

@@ -12,7 +12,7 @@ extension CheckCommand {
     /// Prints what deploying the files would do to each object of the cluster's catalog.
     func checkOnServer(_ console: Console) -> CommandStatus {
         let sources = self.jobs.compactMap { QueryFile.read($0, console: console) }
-        if self.jobs.count == 1, let source = sources.first, Self.isJob(source) { return self.plan(source, console) }
+        if self.jobs.count == 1, let source = sources.first, self.isJob(source) { return self.plan(source, console) }
         guard sources.count == self.jobs.count,
             QueryFile.uses(self.parameters.map(\.name), in: sources, console: console)
         else {
@@ -51,17 +51,26 @@ extension CheckCommand {
     }
 
     /// Returns whether a file is submitted as a job, and does not store definitions.
-    private static func isJob(_ source: SourceFile) -> Bool {
+    private func isJob(_ source: SourceFile) -> Bool {
         guard QueryFile.isSQL(source.name) else { return true }
-        var writes = false
+        var (writes, reads) = (false, false)
         for statement in (try? SQLParser.statements(source.bytes)) ?? [] {
             switch statement.kind {
             case .stored: return false
             case .insert, .copyTo: writes = true
+            case .query: reads = true
             default: break
             }
         }
-        return writes
+        // A file of definitions may end with a query, so that file is a job only if it has been submitted.
+        return writes || (reads && (try? self.planned(source))?.replaces != nil)
+    }
+
+    private func planned(_ source: SourceFile) throws(ServerProblem) -> PlanDocument {
+        let arguments = ParameterDefinition.values(self.parameters)
+        let submission = SubmissionDocument(source: source.bytes, name: source.name, args: arguments, RunSettings())
+        let body = Array((try? JSONEncoder().encode(submission)) ?? Data())
+        return try ServerOptions(self.address).reply(.post, "/v1/plans", body: body, as: PlanDocument.self).0
     }
 
     /// Prints what `weir submit --replace` would do with a job.
@@ -74,11 +83,8 @@ extension CheckCommand {
             return .refused
         case nil: break
         }
-        let arguments = ParameterDefinition.values(self.parameters)
-        let submission = SubmissionDocument(source: source.bytes, name: source.name, args: arguments, RunSettings())
-        let body = Array((try? JSONEncoder().encode(submission)) ?? Data())
         do {
-            let plan = try ServerOptions(self.address).reply(.post, "/v1/plans", body: body, as: PlanDocument.self).0
+            let plan = try self.planned(source)
             for remark in plan.remarks { console.note("warning: \(remark)") }
             let outcome = plan.replaces.map { "replaces \($0)" } ?? "starts from the beginning"
             let job = [main.name, "job", plan.refusal == nil ? outcome : "refused", plan.refusal ?? ""]

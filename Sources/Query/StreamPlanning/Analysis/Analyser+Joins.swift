@@ -64,6 +64,7 @@ extension Analyser {
             var facts = first.facts
             method.lookup = sides[1]
             self.lineage.record(all: sides[1], definition: self.definition)
+            self.lineage.locate(sides[1], joinedOn: condition)
             if kind == .inner || kind == .left, !Self.hasOneMatch(sides[1], method),
                 !self.addKey(of: sides[1], method, condition, to: &facts)
             {
@@ -72,6 +73,7 @@ extension Analyser {
             return Node(plan, [first], place, .join(method), facts)
         }
         let second = try self.analyse(sides[1], place)
+        self.lineage.locate(sides[1], joinedOn: condition)
         let (left, right) = isSwapped ? (second, first) : (first, second)
         var method = JoinMethod(kind, condition, left: left.plan.columnIDs, right: right.plan.columnIDs)
         var facts = Facts.derived(from: [left.facts, right.facts], by: "a join without a time bound")

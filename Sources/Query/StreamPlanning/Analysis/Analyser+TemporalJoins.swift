@@ -36,6 +36,7 @@ extension Analyser {
         let left = try self.analyse(plan.input, place)
         var right = try versioning == .table ? self.changes(versions.input, place) : self.analyse(versions.input, place)
         for step in steps { self.lineage.record(step) }
+        self.lineage.locate(plan.inputs[1], joinedOn: condition)
         guard !left.facts.isClock(time), !right.facts.isClock(start) else {
             throw QueryError(
                 "unsupported",

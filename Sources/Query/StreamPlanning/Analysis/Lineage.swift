@@ -13,6 +13,9 @@ final class Lineage {
 
         /// The description with each constant replaced by `?`.
         let masked: String
+
+        /// The exact description, together with the side of each join and the branch of each union that supplies a field.
+        var located: String
     }
 
     private let lookupNames: [ObjectIdentifier: String]
@@ -32,6 +35,10 @@ final class Lineage {
 
     func exact(_ value: Expression) -> String {
         Self.shortened(Signature.text(value) { self.descriptions[$0]?.exact ?? "?" })
+    }
+
+    func located(_ value: Expression) -> String {
+        Self.shortened(Signature.text(value) { self.descriptions[$0]?.located ?? "?" })
     }
 
     func isConstant(_ value: Expression) -> Bool { self.masked(value) == "?" }
@@ -102,16 +109,51 @@ final class Lineage {
 
     // MARK: Recording
 
-    private func set(_ column: PlanColumn, _ exact: String, masked: String? = nil) {
+    private func set(_ column: PlanColumn, _ exact: String, masked: String? = nil, located: String? = nil) {
         self.descriptions[column.id] = Description(
             exact: Self.shortened(exact),
-            masked: Self.shortened(masked ?? exact)
+            masked: Self.shortened(masked ?? exact),
+            located: Self.shortened(located ?? exact)
         )
+    }
+
+    /// Distinguishes the columns of a join's second input from those of another alias of the same table.
+    func locate(_ input: LogicalPlan, joinedOn condition: Expression) {
+        let place: String = (condition.conjuncts.map(self.located).sorted() + [self.filters(of: input)]).joined()
+        for column in input.columns {
+            guard let located = self.descriptions[column.id]?.located else { continue }
+            self.descriptions[column.id]?.located = Self.shortened("\(located) on \(place)")
+        }
+    }
+
+    private func filters(of input: LogicalPlan) -> String {
+        var texts: Set<String> = []
+        input.forEach { if case .filter(let test) = $0.operation { texts.formUnion(test.conjuncts.map(self.located)) } }
+        return texts.sorted().joined(separator: ", ")
+    }
+
+    private func recordUnion(_ plan: LogicalPlan) {
+        let filters: [String] = plan.inputs.map(self.filters)
+        for (index, column) in plan.columns.enumerated() {
+            let values: [Expression] = plan.inputs.map { $0.columns[index].expression }
+            let texts: [String] = values.map(self.located)
+            self.record(column, as: values)
+            guard Set(texts).count > 1 else { continue }
+            // Branches with the same filters can be told apart only by their order.
+            let branches: [String] = zip(texts, filters).map { "\($0) where \($1)" }
+            let ordered: [String] = Set(filters).count == filters.count ? branches.sorted() : branches
+            self.descriptions[column.id]?.located = Self.shortened(ordered.joined(separator: "|"))
+        }
     }
 
     func record(_ column: PlanColumn, as values: [Expression]) {
         func joined(_ texts: [String]) -> String { Set(texts).sorted().joined(separator: "|") }
-        self.set(column, joined(values.map(self.exact)), masked: joined(values.map(self.masked)))
+        self.set(
+            column,
+            joined(values.map(self.exact)),
+            masked: joined(values.map(self.masked)),
+            located: joined(values.map(self.located))
+        )
     }
 
     func copy(_ sources: [PlanColumn], to columns: [PlanColumn]) {
@@ -121,6 +163,7 @@ final class Lineage {
     /// Records the lineage of every column in a plan.
     func record(all plan: LogicalPlan, definition: (SharedPlan) -> LogicalPlan) {
         for input in plan.inputs { self.record(all: input, definition: definition) }
+        if case .join(_, let condition) = plan.operation { self.locate(plan.inputs[1], joinedOn: condition) }
         guard case .shared(let shared) = plan.operation else { return self.record(plan) }
         if self.recordedPlans.insert(shared.id).inserted {
             self.record(all: definition(shared), definition: definition)
@@ -150,14 +193,13 @@ final class Lineage {
                         ? self.exact(rows[0][index]) : rows.map { self.exact($0[index]) }.joined(separator: "|")
                 )
             }
-        case .unionAll:
-            for (index, column) in plan.columns.enumerated() {
-                self.record(column, as: plan.inputs.map { $0.columns[index].expression })
-            }
+        case .unionAll: self.recordUnion(plan)
         case .aggregate(let keys, let calls):
             for (column, key) in zip(plan.columns, keys) { self.record(column, as: [key]) }
             for (column, call) in zip(plan.columns.suffix(calls.count), calls) {
-                self.set(column, self.text(call, isExact: true), masked: self.text(call, isExact: false))
+                let exact: String = self.text(call, isExact: true)
+                let located: String = ([exact] + call.expressions.map(self.located)).joined(separator: " ")
+                self.set(column, exact, masked: self.text(call, isExact: false), located: located)
             }
         case .window(let specification):
             for (column, call) in zip(plan.addedColumns, specification.calls) {

@@ -47,6 +47,12 @@ struct Flow {
             self.branches[index].edge.append(step, label)
         }
     }
+
+    /// Records a definition whose change must be reported for the state of every later stage.
+    mutating func define(_ name: String, as texts: [String]) {
+        let text = String(Lineage.digest(texts.sorted().joined(separator: "\n")), radix: 16)
+        for index in self.branches.indices { self.branches[index].edge.definitions[name, default: []].insert(text) }
+    }
 }
 
 extension StreamQuery.Edge {

@@ -58,7 +58,14 @@ extension Lowering {
         outline.shape =
             (shape + ["left " + self.describe(left, keys: lefts), "right " + self.describe(right, keys: rights)])
             .joined(separator: "; ")
-        return self.addStage(outline, [(left, keys.map(\.left)), (right, keys.map(\.right))], layout: layout, node)
+        var joined = self.addStage(
+            outline,
+            [(left, keys.map(\.left)), (right, keys.map(\.right))],
+            layout: layout,
+            node
+        )
+        joined.define("the condition of a join", as: method.residual.map(self.lineage.exact))
+        return joined
     }
 
     private static func historyCost(of step: StreamJoinStep, _ node: Node, right: [PlanColumn]) -> String? {
@@ -134,6 +141,28 @@ extension Lowering {
             label + (condition.isEmpty ? "" : " on \(self.analyser.text(condition, separator: " AND "))"),
             layout: layout
         )
+        let texts: [String] = [Signature.text(method.kind)] + condition.map(self.lineage.exact) + self.texts(of: lookup)
+        flow.define(StreamQuery.lookupDefinition, as: texts)
         self.lookups.append(lookup.projected(outputs))
+    }
+
+    /// Returns the texts of what selects the rows of a lookup table, which do not depend on the columns in use.
+    private func texts(of lookup: LogicalPlan) -> [String] {
+        var texts: [String] = []
+        lookup.forEach { plan in
+            switch plan.operation {
+            case .scan(let table, _): texts.append(table.summary)
+            case .values(let rows): texts += rows.map { $0.map(self.lineage.exact).joined(separator: ", ") }
+            case .filter(let condition): texts += condition.conjuncts.map(self.lineage.exact)
+            case .join(let kind, let condition):
+                texts += [Signature.text(kind)] + condition.conjuncts.map(self.lineage.exact)
+            case .sort(let order): texts.append(self.lineage.text(order))
+            case .limit(let count, let offset): texts.append("limit \(count ?? -1) offset \(offset)")
+            case .aggregate(let keys, _): texts += keys.map(self.lineage.exact)
+            case .shared(let shared): texts.append(shared.name)
+            default: break
+            }
+        }
+        return texts
     }
 }

@@ -137,11 +137,23 @@ final class Lowering {
         if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
         let calls = outline.calls.map { self.lineage.text($0, isExact: true) }.sorted()
         stage.callsFingerprint = calls.isEmpty ? nil : Lineage.digest(calls.joined(separator: ", "))
+        let values =
+            outline.keys + inputs.flatMap(\.flow.layout).map(\.expression) + outline.calls.flatMap(\.expressions)
+        stage.originFingerprints = self.originFingerprints(of: values)
         if !calls.isEmpty { self.markAggregated(before: branches) }
         stage.followsWindow = outline.kind == "window" && branches.allSatisfy { self.isWindow($0.edge.producer) }
         if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }
         self.drafts.append(Draft(stage: stage, branches: branches))
         return Flow(stage: self.drafts.count - 1, layout: layout, updates: node.facts.updates)
+    }
+
+    private func originFingerprints(of values: [Expression]) -> [String: UInt64] {
+        var origins: [String: [String]] = [:]
+        for value in values where value.literalValue == nil {
+            let (name, located) = ("the origin of \(self.lineage.exact(value))", self.lineage.located(value))
+            if origins[name]?.contains(located) != true { origins[name, default: []].append(located) }
+        }
+        return origins.mapValues { Lineage.digest($0.joined(separator: "\n")) }
     }
 
     private func isWindow(_ producer: StreamQuery.Producer) -> Bool {

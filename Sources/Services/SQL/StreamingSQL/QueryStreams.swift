@@ -98,9 +98,10 @@ struct PlannedStreamQuery: PlannedStream {
     private static func fingerprints(of query: StreamQuery) -> [String: [String: UInt64]] {
         let name: String = "a filter or a constant"
         var all: [String: [String: UInt64]] = [:]
-        for (stage, functions) in zip(query.stages, query.functionFingerprints) {
+        for (stage, definitions) in zip(query.stages, query.definitionFingerprints) {
             all[stage.name] = stage.fingerprint.map { [name: $0] }
-            var code: [String: UInt64] = stage.fingerprint == nil ? [:] : functions
+            var code: [String: UInt64] = stage.fingerprint == nil ? [:] : definitions
+            if stage.fingerprint != nil { code.merge(stage.originFingerprints) { $1 } }
             code[name] = stage.callsFingerprint
             if !code.isEmpty { all[CodeFingerprint.owner(stage.name)] = code }
             code[name] = stage.windowSignature?.fingerprint

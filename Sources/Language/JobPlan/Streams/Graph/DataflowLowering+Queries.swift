@@ -76,7 +76,10 @@ extension DataflowLowering {
         }
         let branches = inputs.flatMap { $0.branches ?? [] }
         var result = Branch(stage: query.firstStage + plan.stages.count - 1, after: branches)
-        if case .sql(let text) = operation { result.functions.append(text.asClosure) }
+        if case .sql(let text) = operation { result.inputs.functions.append(text.asClosure) }
+        for input in inputs where input.branches == nil {
+            result.inputs.definitions["the lookup table \(input.name)"] = self.lookupParts[input.name]
+        }
         // A query's state also depends on the functions that compute its rows, but the planner's layouts omit them.
         var values: [RecordFunction] = []
         for stage in plan.stages {
@@ -97,11 +100,17 @@ extension DataflowLowering {
                 let added = self.append(.external(.init(shape: shape)), named: stage.name, at: range)
                 guard let id = added.operatorID else { continue }
                 self.refuseRevisions(branches, in: id, at: range)
-                self.stateInputs[id] = result.functions + values.map(\.asClosure)
-                self.earlierFields[id] = result.fields
+                self.stateInputs[id] = result.inputs
+                self.stateInputs[id]?.functions += values.map(\.asClosure)
             }
         }
-        result.functions += values.map(\.asClosure)
+        result.inputs.functions += values.map(\.asClosure)
+        if case .join(let join) = operation { result.inputs.definitions["the join of \(flow)"] = Set(join.parts) }
+        if case .columns(let columns) = operation {
+            for column in columns {
+                result.inputs.definitions["the column :\(column.name) of \(flow)"] = [.init(column.type.lowercased())]
+            }
+        }
         if case .sql = operation { result.hasWindowTime = false }
         result.timeLoss = plan.hasTime ? nil : result.timeLoss ?? flow
         guard plan.updates != nil else { return [result] }

@@ -67,7 +67,10 @@ extension DataflowLowering {
         var output = self.addStage(.window(window), named: name, reading: branches, emission, at: range)
         (output.hasWindowTime, output.hasWindowFields) = (true, true)
         for (field, aggregate) in zip(processing.aggregates, processing.windowAggregates(over: columns)) {
-            output.fields["the field :\(field.name) of \(name)"] = aggregate.identity
+            let functions: [Closure?] = aggregate.accumulator?.functions ?? [nil]
+            output.inputs.definitions["the field :\(field.name) of \(name)"] = Set(
+                functions.map { StateInputs.Part(aggregate.identity, $0) }
+            )
         }
         output.hasRevisions = window.allowedLateness > 0 || window.trigger != TriggerSpecification()
         branches = [output]

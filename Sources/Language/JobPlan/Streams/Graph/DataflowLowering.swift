@@ -34,8 +34,7 @@ extension StreamDefinition {
             range: dataflow.range
         )
         self.optionValues = dataflow.optionValues
-        (self.stateInputs, self.groupingInputs) = (lowering.stateInputs, lowering.groupingInputs)
-        self.earlierFields = lowering.earlierFields
+        self.stateInputs = lowering.stateInputs
     }
 }
 
@@ -46,11 +45,8 @@ struct DataflowLowering {
         let producer: StreamGraph.Producer
         var steps: [ProcessingStep] = []
 
-        /// The upstream functions that computed these records.
-        var functions: [Closure] = []
-
-        /// The identities of the aggregates of upstream windows, by the descriptions of their fields.
-        var fields: [String: String] = [:]
+        /// What computed and selected the records of the producer.
+        var inputs = StateInputs()
 
         /// Whether the event time of each record is the last millisecond of its window.
         var hasWindowTime = false
@@ -77,12 +73,11 @@ struct DataflowLowering {
     let dataflow: DataflowDefinition
     var graph = StreamGraph()
     private(set) var sinks: [SideOutput] = []
-    var stateInputs: [String: [Closure]] = [:]
-    var groupingInputs: [String: [Closure]] = [:]
-    var earlierFields: [String: [String: String]] = [:]
+    var stateInputs: [String: StateInputs] = [:]
     var problems: [Diagnostic] = []
     private(set) var flows: [String: [Branch]] = [:]
     let lookups: Set<String>
+    let lookupParts: [String: Set<StateInputs.Part>]
     let planner: (DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan
 
     init(
@@ -91,6 +86,7 @@ struct DataflowLowering {
     ) {
         self.dataflow = dataflow
         self.lookups = dataflow.lookups
+        self.lookupParts = dataflow.lookupParts
         self.planner = planner
     }
 
@@ -153,15 +149,29 @@ struct DataflowLowering {
                 map: MapFunction(whole: WholeMap(map))
             )
         )
-        self.define(source.name, as: [Branch(producer: .source(self.graph.sources.count - 1))], at: source.range)
+        var branch = Branch(producer: .source(self.graph.sources.count - 1))
+        branch.inputs.add(source: source.call, named: source.name, source.settings)
+        self.define(source.name, as: [branch], at: source.range)
     }
 
     private mutating func input(of flow: DataflowDefinition.Flow) -> [Branch] {
         switch flow.head {
         case .name, .union:
-            var branches = flow.head.inputs.flatMap { self.branches(of: $0, at: flow.range) }
+            var branches: [Branch] = []
+            for name in flow.head.inputs {
+                for var branch in self.branches(of: name, at: flow.range) {
+                    // The list of all functions does not show to which branch of a union each one belongs.
+                    let functions: [Closure] = branch.inputs.adding(branch.steps).functions
+                    if flow.head.inputs.count > 1 {
+                        let parts = [StateInputs.Part("steps")] + functions.map { StateInputs.Part("", $0) }
+                        branch.inputs.definitions["a step of \(name)"] = Set(parts)
+                    }
+                    branches.append(branch)
+                }
+            }
             for (index, branch) in branches.enumerated() where flow.head.inputs.count > 1 {
                 branches[index].union = (flow.name, branch.union?.stepCount ?? branch.steps.count)
+                branches[index].inputs.selection.insert(.init("union \(flow.head.inputs.sorted())"))
             }
             self.refuseUpdates(branches, in: "another flow", at: flow.range)
             guard branches.count > StreamGraph.edgeLimit else { return branches }
@@ -220,14 +230,16 @@ struct DataflowLowering {
             \.asClosure
         )
         if case .process(let functions) = stage.keyed?.operation {
-            output.functions += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
+            output.inputs.functions += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
             output.hasWindowTime = false
         }
-        (self.stateInputs[id], self.earlierFields[id]) = (output.functions + inputs, output.fields)
+        var state: StateInputs = output.inputs
+        state.functions += inputs
         if stage.window != nil, let columns = emission.columns, emission.sortKeys.isEmpty {
-            self.groupingInputs[id] = output.functions + inputs.dropLast(columns.count)
+            state.grouping = state.functions.dropLast(columns.count)
         }
-        if stage.window != nil { output.functions += inputs }
+        self.stateInputs[id] = state
+        if stage.window != nil { output.inputs.functions += inputs }
         return output
     }
 
@@ -341,11 +353,7 @@ extension DataflowLowering.Branch {
     /// Creates the output of a stage that reads the given branches.
     init(stage: Int, after branches: [Self]) {
         self.init(producer: .stage(stage))
-        var seen: Set<Closure> = []
-        self.functions = branches.flatMap { $0.functions + $0.steps.transformations }.filter {
-            seen.insert($0).inserted
-        }
-        for branch in branches { self.fields.merge(branch.fields) { $1 } }
+        for branch in branches { self.inputs.merge(branch.inputs.adding(branch.steps)) }
         self.hasWindowTime = branches.allSatisfy(\.hasWindowTime)
         self.hasWindowFields = branches.allSatisfy(\.keepsWindowEnd)
         self.hasRevisions = branches.contains(where: \.hasRevisions)

@@ -47,6 +47,9 @@ extension StreamJob {
             metrics.abandonedCheckpoints = state.checkpoints.abandonedCount
             metrics.status = self.status(state, now: now, wall: wall)
             self.addHistory(state, to: &metrics.status)
+            if self.options.view == nil, self.stream.graph.sources.allSatisfy(\.isExternal) {
+                metrics.status.droppingOperator = metrics.status.droppingOperator ?? metrics.status.droppingFilters
+            }
             metrics.firings = self.counters.firings
             let kept = self.counters.state
             metrics.stateBytes = Int64(kept.bytes)

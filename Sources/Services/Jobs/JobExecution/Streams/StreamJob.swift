@@ -105,7 +105,7 @@ package final class StreamJob: Sendable {
         var fingerprints: [String: [String: UInt64]] = stream.plan.fingerprints
         // A changed view is rebuilt unless its state remains valid.
         if options.view == nil, !stream.operatorShapes.isEmpty {
-            let hash: UInt64 = CheckpointManifest.hash(source.bytes.lazy.filter { $0 > UInt8(ascii: " ") })
+            let hash: UInt64 = CheckpointManifest.hash(source.bytes)
             fingerprints[CodeFingerprint.owner(CodeFingerprint.program)] = [CodeFingerprint.text: hash]
         }
         self.fingerprints = fingerprints

@@ -85,19 +85,39 @@ package struct StateComparison {
         return texts.isEmpty ? nil : "after checkpoint \(self.number), " + texts.joined(separator: "; ")
     }
 
-    /// A predicate about a stream whose program has changed in any way, which is usually harmless.
-    ///
-    /// The other hashes omit lookups, unions and the options of sources.
+    /// A predicate about a stream whose program may have changed in a way that causes no warning, such as a filter.
     package var programNote: String? {
-        guard self.hasChanged(CodeFingerprint.text, of: CodeFingerprint.program),
-            self.stored.ownerIDs.subtracting(self.lost).contains(where: { self.stored.operators[$0] != nil })
+        let kept: [String] = self.stored.ownerIDs.subtracting(self.lost).filter { self.stored.operators[$0] != nil }
+        let (before, now) = (self.stored.fingerprints ?? [:], self.program.fingerprints ?? [:])
+        let owner: String = CodeFingerprint.owner(CodeFingerprint.program)
+        guard !kept.isEmpty, now[owner] != nil else { return nil }
+        guard before[owner] != nil else {
+            return "resumes from checkpoint \(self.number) of an earlier release, so some changes of its program since "
+                + "then cannot be detected"
+        }
+        guard before[owner] != now[owner] || kept.contains(where: { Self.hasOtherSelection($0, from: before, to: now) })
         else { return nil }
         return "resumes with a changed program, and its state has the records before checkpoint \(self.number) as the "
             + "earlier program processed them"
     }
 
+    /// Returns whether the sources or filters before an operator have changed.
+    package static func hasOtherSelection(
+        _ id: String,
+        from stored: [String: [String: UInt64]],
+        to program: [String: [String: UInt64]]
+    ) -> Bool {
+        stored[CodeFingerprint.selection(id)].map { $0 != program[CodeFingerprint.selection(id)] } ?? false
+    }
+
     /// The maximum number of changed definitions that a warning names.
     private static let changeLimit = 5
+
+    /// Returns the names of changed definitions as the subject of a sentence.
+    package static func list(_ names: Set<String>) -> String {
+        let rest: String = names.count > self.changeLimit ? " and \(names.count - self.changeLimit) more" : ""
+        return names.sorted().prefix(self.changeLimit).joined(separator: ", ") + rest
+    }
 
     private var changedDefinitions: String? {
         guard let stored = self.stored.fingerprints else { return nil }
@@ -114,9 +134,7 @@ package struct StateComparison {
             names.formUnion(changed)
         }
         guard !names.isEmpty else { return nil }
-        let list = names.sorted().prefix(Self.changeLimit).joined(separator: ", ")
-        let rest = names.count > Self.changeLimit ? " and \(names.count - Self.changeLimit) more" : ""
-        return "\(list)\(rest) changed since checkpoint \(self.number), so the restored state of "
+        return "\(Self.list(names)) changed since checkpoint \(self.number), so the restored state of "
             + "\(operators.joined(separator: ", ")) mixes keys or values from the old and new programs; if that is not "
             + "intended, restore the old definitions or start without the checkpoint"
     }

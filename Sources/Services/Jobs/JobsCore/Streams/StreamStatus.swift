@@ -141,6 +141,12 @@ package struct StreamStatus: Hashable, Sendable {
     /// The sums of the counts of all sources and operators.
     package var totals: RecordCounts { self.graph.reduce(into: RecordCounts()) { $0.add($1.counts) } }
 
+    /// A description of the first operator of a SQL stream whose filters have passed no row.
+    package var droppingFilters: String? {
+        self.graph.first { $0.counts.emitted == 0 && $0.counts.filtered > 0 }
+            .map { "the filters after \($0.name) dropped all rows" }
+    }
+
     /// A description of the retractions that were dropped, or nil if there were none.
     package var retractionProblem: String? {
         guard let count = self.queryCounts[.unknownRetractions], count > 0 else { return nil }
