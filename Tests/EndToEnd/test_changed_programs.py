@@ -7,7 +7,8 @@ from limits import WAIT_SECONDS
 
 TRIPS = '(distributed-files "in.jsonl" :follow true)'
 WINDOW = '(window (tumbling-window "1 h") (group-by :city (aggregate :n (count))))'
-TABLE = "CREATE TABLE trips (id BIGINT, ts TIMESTAMP, city TEXT, km BIGINT, WATERMARK FOR ts AS ts) WITH (path = 'in.jsonl', follow = true);"
+TABLE = """CREATE TABLE trips (id BIGINT, ts TIMESTAMP, city TEXT, km BIGINT, WATERMARK FOR ts AS ts)
+           WITH (path = 'in.jsonl', follow = true);"""
 FILES = {
     "in.jsonl": "".join(json.dumps({"id": 1, "at": 1_767_225_600_000 + 70_000 * n, "end": 1_767_225_700_000, "city": "Oslo", "km": 1,
                                     "ts": f"2026-01-01 00:0{n}:10"}) + "\n" for n in range(3)),
@@ -60,11 +61,13 @@ WARNINGS = {
     "the event time": ("the event time of the source", processor(), processor(time=":end")),
     "the type of a column": ("the format of the source", *(
         processor(time="(lambda (trip) (parse-time (get trip :ts)))", source=CSV % name) for name in ("'string", "'integer"))),
-    "the source of a lookup": ("the lookup table cities", *(dataflow(CITIES % name + JOIN % ("join", "cities")) for name in ("old", "new"))),
+    "the source of a lookup": ("the lookup table cities", *(
+        dataflow(CITIES % name + JOIN % ("join", "cities")) for name in ("old", "new"))),
     "the filter of a lookup": ("the lookup table large", *(
         dataflow(CITIES % "old" + f"(flow large cities (filter (lambda (c) (> (get c :size) {size}))))" + JOIN % ("join", "large"))
         for size in (0, 1))),
-    "the kind of a join": ("the join of input", *(dataflow(CITIES % "old" + JOIN % (kind, "cities")) for kind in ("semi-join", "anti-join"))),
+    "the kind of a join": ("the join of input", *(
+        dataflow(CITIES % "old" + JOIN % (kind, "cities")) for kind in ("semi-join", "anti-join"))),
     "the result of an accumulator": ("the field :km of input/window(city)", dataflow(RESULT % 1), dataflow(RESULT % 2)),
     "a value that other closures have": ("a captured value", SCALED % 1, SCALED % 2),
     "the branch of a step": ("a step of long", dataflow(BRANCHES % (RENAME, "")), dataflow(BRANCHES % ("", RENAME))),
