@@ -26,12 +26,7 @@ extension Lowering {
             "\(method.name) join"
             + (condition.isEmpty ? "" : " on \(self.analyser.text(condition, separator: " AND "))")
         var outline = Outline("join", .join(step), label: label)
-        var shape = [
-            Signature.text(method.kind),
-            "keys ["
-                + keys.map { "\($0.left + 1) \($0.matchesNull ? "is" : "=") \($0.right + 1)" }.joined(separator: ", ")
-                + "]",
-        ]
+        var shape = [Signature.text(method.kind), Self.text(of: keys)]
         if let (bound, difference) = method.interval {
             let times = [
                 EventTime(lefts[keys.count], shift: bound.left.time.shift),
@@ -66,6 +61,11 @@ extension Lowering {
         )
         joined.define("the condition of a join", as: method.residual.map(self.lineage.exact))
         return joined
+    }
+
+    private static func text(of keys: [StreamJoinStep.Key]) -> String {
+        let pairs: [String] = keys.map { "\($0.left + 1) \($0.matchesNull ? "is" : "=") \($0.right + 1)" }
+        return "keys [\(pairs.joined(separator: ", "))]"
     }
 
     private static func historyCost(of step: StreamJoinStep, _ node: Node, right: [PlanColumn]) -> String? {
