@@ -18,6 +18,9 @@ class StandardLibrary(harness.WithDirectory):
             :output (stdout :format 'json) :map (lambda ({{:n n :x x}}) (emit n {function})))""")
         return [row["value"] for row in sorted(map(json.loads, lines), key=lambda row: row["key"])]
 
+    def test_stddev_keeps_the_digits_of_long_integers(self):
+        self.assertEqual(self.mapped("(stddev x)", [[base + 1, base + 2, base + 3] for base in (2**62, 2**64, -10**30)]), [1.0] * 3)
+
     def test_encodings_agree_with_python(self):
         generator = random.Random(1)
         texts = ["".join(generator.choices("ab %+/=~?é€\n", k=length)) for length in range(70)]

@@ -61,11 +61,16 @@ extension BuiltinCall {
 
     func spreadResult() throws(EvaluationError) -> ReferenceValue {
         let numbers = try self.numbers(try self.elements(0))
-        let values: [Double] = numbers.map { number in
-            guard case (.integer(let own), .integer(let first)) = (number, numbers[0]) else {
-                return number.double - numbers[0].double
+        let integers: [Int128?] = numbers.map { number in
+            switch number {
+            case .integer(let integer): Int128(integer)
+            case .longInteger(let digits): digits.count < 38 ? Int128(digits) : nil
+            case .float: nil
             }
-            return Double(Int128(own) - Int128(first))
+        }
+        let values: [Double] = zip(numbers, integers).map { number, own in
+            guard let own, let first = integers[0] else { return number.double - numbers[0].double }
+            return Double(own - first)
         }
         var (mean, squares): (Double, Double) = (0, 0)
         for (index, value) in values.enumerated() {

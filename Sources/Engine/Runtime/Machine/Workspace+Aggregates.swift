@@ -8,7 +8,7 @@ struct Aggregate: ~Copyable {
     /// The mean so far, and the sum of the squared deviations from it.
     var moments: (mean: Double, squares: Double) = (0, 0)
     /// The first number, to which ``moments`` is relative, so that large values with a small spread keep their digits.
-    var origin: (float: Double, integer: Int64?) = (0, nil)
+    var origin: (float: Double, integer: Int128?) = (0, nil)
     /// The smallest or largest value so far.
     ///
     /// The caller must protect it from garbage collection.
@@ -153,11 +153,12 @@ extension Workspace {
         case .standardDeviation, .variance:
             // Welford's method, which SQL also uses, does not subtract large sums from each other.
             var number: Double = try self.number(value, builtin)
-            if aggregate.count == 1 { aggregate.origin = (number, value.has(.integer) ? value.integer : nil) }
+            let integer: Int128? =
+                value.has(.integer)
+                ? Int128(value.integer) : value.has(.longInteger) && value.count < 38 ? Int128(value.text.string) : nil
+            if aggregate.count == 1 { aggregate.origin = (number, integer) }
             number -= aggregate.origin.float
-            if let first = aggregate.origin.integer, value.has(.integer) {
-                number = Double(Int128(value.integer) - Int128(first))
-            }
+            if let first = aggregate.origin.integer, let integer { number = Double(integer - first) }
             let delta: Double = number - aggregate.moments.mean
             aggregate.moments.mean += delta / Double(aggregate.count)
             aggregate.moments.squares += delta * (number - aggregate.moments.mean)
