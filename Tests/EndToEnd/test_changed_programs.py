@@ -50,6 +50,8 @@ SUM = "SELECT window_start, sum(km) FROM tumble(input, ts, INTERVAL '1 h') GROUP
 SELF_JOIN = TABLE + "CREATE VIEW input AS SELECT a.ts, %s AS km FROM trips a JOIN trips b ON a.id = b.id AND a.ts = b.ts;" + SUM
 UNION = TABLE + "CREATE VIEW input AS SELECT ts, %s AS km FROM trips WHERE id = 1 UNION ALL SELECT ts, %s FROM trips WHERE id = 2;" + SUM
 SCALED = "(define (put field n) (lambda (r) (assoc r field n)))" + processor("(map (put :km %s)) (map (put :id 2)) (map (put :end 1))")
+SUMS = TABLE + """SELECT sum(%s.size) AS a, sum(%s.size) AS b FROM trips t JOIN 'old.jsonl' p ON p.city = t.city
+                                                                      JOIN 'old.jsonl' q ON q.town = t.city;"""
 BRANCHES = "(flow long trips %s) (flow short trips %s) (flow input (union long short))"
 RENAME = '(map (lambda (trip) (assoc trip :city "Bergen")))'
 
@@ -72,6 +74,11 @@ WARNINGS = {
     "a value that other closures have": ("a captured value", SCALED % 1, SCALED % 2),
     "the branch of a step": ("a step of long", dataflow(BRANCHES % (RENAME, "")), dataflow(BRANCHES % ("", RENAME))),
     "the alias of a key": ("the origin of", ALIASES % "p", ALIASES % "q"),
+    "the aliases of two aggregates": ("the origin of", SUMS % ("p", "q"), SUMS % ("q", "p")),
+    "the order of lookups": ("a lookup", *(
+        processor(ENRICH % (first, ":city", "") + ENRICH % (second, ":city", "")) for first, second in (("old", "new"), ("new", "old")))),
+    "the format of a lookup": ("a lookup", *(
+        query(f"JOIN read_csv('in.csv', nullstr => '{text}') c ON c.note::TEXT = t.city") for text in ("x", "y"))),
     "the sides of a self join": ("the origin of", SELF_JOIN % "a.km - b.km", SELF_JOIN % "b.km - a.km"),
     "the branch of an expression": ("the origin of", UNION % ("km", "-km"), UNION % ("-km", "km")),
     "the file of a lookup in SQL": ("a lookup", *(query(f"JOIN '{name}.jsonl' c ON c.city = t.city") for name in ("old", "new"))),

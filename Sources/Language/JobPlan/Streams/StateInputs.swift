@@ -24,12 +24,22 @@ package struct StateInputs: Sendable {
     /// The sources and filters, which decide only which records arrive.
     var selection: Set<Part> = []
 
+    /// The number of lookups so far, because their order decides which one supplies a field that several have.
+    var lookupCount: Int = 0
+
+    mutating func add(lookup parts: Set<Part>, as name: String) {
+        self.lookupCount += 1
+        let numbered: [Part] = parts.map { Part("\(self.lookupCount) \($0.text)", $0.function) }
+        self.definitions[name, default: []].formUnion(numbered)
+    }
+
     /// Adds the inputs of another branch.
     mutating func merge(_ other: StateInputs) {
         var seen: Set<Closure> = []
         self.functions = (self.functions + other.functions).filter { seen.insert($0).inserted }
         self.definitions.merge(other.definitions) { $0.union($1) }
         self.selection.formUnion(other.selection)
+        self.lookupCount = max(self.lookupCount, other.lookupCount)
     }
 
     func adding(_ steps: some Collection<ProcessingStep>) -> StateInputs {
@@ -38,7 +48,7 @@ package struct StateInputs: Sendable {
         for step in steps {
             switch step {
             case .function(.filter, let function): inputs.selection.insert(Part("filter", function.closure(named: "r")))
-            case .enrich(let enrichment): inputs.definitions["a lookup", default: []].insert(Part(enrichment.text))
+            case .enrich(let enrichment): inputs.add(lookup: [Part(enrichment.text)], as: "a lookup")
             case .function, .side: break
             }
         }

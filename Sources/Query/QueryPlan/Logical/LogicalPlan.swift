@@ -50,6 +50,9 @@ package final class PlanIdentifiers {
     /// The names that identify bounded tables in the state of a stream, in place of their summaries.
     package var lookupNames: [ObjectIdentifier: String] = [:]
 
+    /// The format options of each table of files, whose change a stream reports if the table is a lookup.
+    package var fileFormats: [ObjectIdentifier: String] = [:]
+
     /// Whether a statement has a temporal join, which must choose among equal times in the same way as a stream.
     package var hasVersions = false
 

@@ -151,7 +151,10 @@ extension Lowering {
         var texts: [String] = []
         lookup.forEach { plan in
             switch plan.operation {
-            case .scan(let table, _): texts.append(table.summary)
+            case .scan(let table, _):
+                // A view's table keeps its name when its address changes.
+                let key = ObjectIdentifier(table)
+                texts += [self.identifiers.lookupNames[key] ?? table.summary, self.identifiers.fileFormats[key] ?? ""]
             case .values(let rows): texts += rows.map { $0.map(self.lineage.exact).joined(separator: ", ") }
             case .filter(let condition): texts += condition.conjuncts.map(self.lineage.exact)
             case .join(let kind, let condition):

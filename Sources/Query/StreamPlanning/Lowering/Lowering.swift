@@ -137,9 +137,7 @@ final class Lowering {
         if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
         let calls = outline.calls.map { self.lineage.text($0, isExact: true) }.sorted()
         stage.callsFingerprint = calls.isEmpty ? nil : Lineage.digest(calls.joined(separator: ", "))
-        let values =
-            outline.keys + inputs.flatMap(\.flow.layout).map(\.expression) + outline.calls.flatMap(\.expressions)
-        stage.originFingerprints = self.originFingerprints(of: values)
+        stage.originFingerprints = self.originFingerprints(of: outline, reading: inputs.flatMap(\.flow.layout))
         if !calls.isEmpty { self.markAggregated(before: branches) }
         stage.followsWindow = outline.kind == "window" && branches.allSatisfy { self.isWindow($0.edge.producer) }
         if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }
@@ -147,9 +145,13 @@ final class Lowering {
         return Flow(stage: self.drafts.count - 1, layout: layout, updates: node.facts.updates)
     }
 
-    private func originFingerprints(of values: [Expression]) -> [String: UInt64] {
+    private func originFingerprints(of outline: Outline, reading columns: [PlanColumn]) -> [String: UInt64] {
         var origins: [String: [String]] = [:]
-        for value in values where value.literalValue == nil {
+        for call in outline.calls where !call.expressions.isEmpty {
+            let name: String = "the origin of \(self.lineage.text(call, isExact: true))"
+            origins[name, default: []].append(call.expressions.map(self.lineage.located).joined(separator: ", "))
+        }
+        for value in outline.keys + columns.map(\.expression) where value.literalValue == nil {
             let (name, located) = ("the origin of \(self.lineage.exact(value))", self.lineage.located(value))
             if origins[name]?.contains(located) != true { origins[name, default: []].append(located) }
         }

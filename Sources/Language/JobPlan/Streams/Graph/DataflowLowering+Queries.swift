@@ -78,7 +78,7 @@ extension DataflowLowering {
         var result = Branch(stage: query.firstStage + plan.stages.count - 1, after: branches)
         if case .sql(let text) = operation { result.inputs.functions.append(text.asClosure) }
         for input in inputs where input.branches == nil {
-            result.inputs.definitions["the lookup table \(input.name)"] = self.lookupParts[input.name]
+            result.inputs.add(lookup: self.lookupParts[input.name] ?? [], as: "the lookup table \(input.name)")
         }
         // A query's state also depends on the functions that compute its rows, but the planner's layouts omit them.
         var values: [RecordFunction] = []
