@@ -11,7 +11,7 @@ import Testing
     /// These numbers may only decrease.
     static let longFunctions: [String: Int] = [
         // It has one case per instruction, because a call would cost more than the instruction itself.
-        "Sources/Engine/Runtime/Machine/Machine+Run.swift run": 118
+        "Sources/Engine/Runtime/Machine/Machine+Run.swift run": 117
     ]
 
     @Test func `no source file is longer than 500 lines`() throws {

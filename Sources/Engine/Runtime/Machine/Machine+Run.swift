@@ -92,8 +92,7 @@ extension Machine where Host: ~Copyable {
             case .splitAgain:
                 unsafe try self.countRound(pc)
                 if unsafe try self.nextPiece(i, registers, pc) { unsafe pc += i.jump }
-            case .rangeNext:
-                if !Self.nextNumber(i, registers) { unsafe pc += i.jump }
+            case .rangeNext: if !Self.nextNumber(i, registers) { unsafe pc += i.jump }
             case .sumAdd: if !registers.addToSum(i) { fallthrough }
             case .builderAppend:
                 unsafe self.next = pc
