@@ -101,3 +101,14 @@ package struct TableReference: Hashable, Sendable {
         self.fieldTypes = fieldTypes
     }
 }
+
+extension TableReference {
+    /// The options that determine the values of files, which exclude the error policy and the credentials.
+    var formatText: String {
+        guard !self.paths.isEmpty else { return "" }
+        let policies: Set<String> = ["on_error", "ignore_errors", "dead_letter_path"]
+        let options = self.options.filter { !policies.contains($0.key) && !$0.key.contains(".") }
+        let texts: [String] = options.map { "\($0.key) \($0.value.text ?? "\($0.value.value)")" }
+        return (texts.sorted() + self.fieldTypes.map { "\($0.name) \($0.type)" }).joined(separator: ", ")
+    }
+}

@@ -33,7 +33,9 @@ package final class PlanIdentifiers {
     private var sharedCount = 0
 
     /// The declaration from which each external table was opened, used to recognise the same table across statements.
-    package var declarations: [ObjectIdentifier: (table: any Table, key: AnyHashable)] = [:]
+    ///
+    /// `format` has the format options of files, whose change a stream reports if the table is a lookup.
+    package var declarations: [ObjectIdentifier: (table: any Table, key: AnyHashable, format: String)] = [:]
 
     /// The planner generation of the state from which a stream resumes, or nil for any other job.
     package var storedGeneration: Int?
@@ -49,9 +51,6 @@ package final class PlanIdentifiers {
 
     /// The names that identify bounded tables in the state of a stream, in place of their summaries.
     package var lookupNames: [ObjectIdentifier: String] = [:]
-
-    /// The format options of each table of files, whose change a stream reports if the table is a lookup.
-    package var fileFormats: [ObjectIdentifier: String] = [:]
 
     /// Whether a statement has a temporal join, which must choose among equal times in the same way as a stream.
     package var hasVersions = false

@@ -169,7 +169,7 @@ extension Binder {
             }
             self.externalTables[reference] = table
             self.noteInferredJSON(in: table, reference)
-            self.context.identifiers.declarations[ObjectIdentifier(table)] = (table, reference)
+            self.context.identifiers.declarations[ObjectIdentifier(table)] = (table, reference, reference.formatText)
             if let name = reference.tableName, !reference.primaryKey.isEmpty {
                 self.context.identifiers.primaryKeys[ObjectIdentifier(table)] = (name, reference.primaryKey)
             }

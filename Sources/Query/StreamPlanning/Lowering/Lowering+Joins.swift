@@ -154,7 +154,8 @@ extension Lowering {
             case .scan(let table, _):
                 // A view's table keeps its name when its address changes.
                 let key = ObjectIdentifier(table)
-                texts += [self.identifiers.lookupNames[key] ?? table.summary, self.identifiers.fileFormats[key] ?? ""]
+                texts.append(self.identifiers.lookupNames[key] ?? table.summary)
+                texts.append(self.identifiers.declarations[key]?.format ?? "")
             case .values(let rows): texts += rows.map { $0.map(self.lineage.exact).joined(separator: ", ") }
             case .filter(let condition): texts += condition.conjuncts.map(self.lineage.exact)
             case .join(let kind, let condition):

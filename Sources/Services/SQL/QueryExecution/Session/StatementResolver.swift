@@ -168,9 +168,6 @@ final class StatementResolver: StatementComponent, TableResolver {
             if self.text.view?.rules.contains(.namesLookups) == true, !TableAddress(of: reference).isEmpty {
                 self.draft.identifiers.lookupNames[ObjectIdentifier(table)] = reference.tableName
             }
-            if self.text.view == nil, reference.isOfFiles {
-                self.draft.identifiers.fileFormats[ObjectIdentifier(table)] = reference.formatText
-            }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {
@@ -273,15 +270,5 @@ final class StatementResolver: StatementComponent, TableResolver {
     /// Streaming statements that are connected by a topic can run together.
     private func mustFollowDeferred(_ reference: TableReference) -> Bool {
         self.deferred?.isStream != true || reference.filePatterns != nil
-    }
-}
-
-extension TableReference {
-    /// The options that determine the values of a table, which exclude its error policy and its credentials.
-    fileprivate var formatText: String {
-        let policies: Set<String> = ["on_error", "ignore_errors", "dead_letter_path"]
-        let options = self.options.filter { !policies.contains($0.key) && !$0.key.contains(".") }
-        let texts: [String] = options.map { "\($0.key) \($0.value.text ?? "\($0.value.value)")" }
-        return (texts.sorted() + self.fieldTypes.map { "\($0.name) \($0.type)" }).joined(separator: ", ")
     }
 }
