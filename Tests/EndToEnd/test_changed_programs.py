@@ -53,6 +53,9 @@ SCALED = "(define (put field n) (lambda (r) (assoc r field n)))" + processor("(m
 SUMS = TABLE + """SELECT sum(%s.size) AS a, sum(%s.size) AS b FROM trips t JOIN 'old.jsonl' p ON p.city = t.city
                                                                       JOIN 'old.jsonl' q ON q.town = t.city;"""
 BRANCHES = "(flow long trips %s) (flow short trips %s) (flow input (union long short))"
+MORE = f"(source more {TRIPS} :time :at)"
+WIRED = MORE + "(flow %s %s %s) (flow input (union %s %s))"
+SPLIT = """(flow long trips (filter :km)) (flow short trips (filter :id)) (flow renamed %s %s) (flow input (union renamed %s))"""
 RENAME = '(map (lambda (trip) (assoc trip :city "Bergen")))'
 
 # Each case has the name in the warning, and two versions of a program.
@@ -73,6 +76,12 @@ WARNINGS = {
     "the result of an accumulator": ("the field :km of input/window(city)", dataflow(RESULT % 1), dataflow(RESULT % 2)),
     "a value that other closures have": ("a captured value", SCALED % 1, SCALED % 2),
     "the branch of a step": ("a step of long", dataflow(BRANCHES % (RENAME, "")), dataflow(BRANCHES % ("", RENAME))),
+    "the source of a branch": ("a step of a", *(
+        dataflow(WIRED % ("a", first, RENAME, "a", second)) for first, second in (("trips", "more"), ("more", "trips")))),
+    "the source of a renamed branch": ("a step after more", *(
+        dataflow(WIRED % (name, first, RENAME, name, second)) for name, first, second in (("a", "trips", "more"), ("b", "more", "trips")))),
+    "the flow before a branch": ("a step of renamed", *(
+        dataflow(SPLIT % (first, RENAME, second)) for first, second in (("long", "short"), ("short", "long")))),
     "the alias of a key": ("the origin of", ALIASES % "p", ALIASES % "q"),
     "the aliases of two aggregates": ("the origin of", SUMS % ("p", "q"), SUMS % ("q", "p")),
     "the order of lookups": ("a lookup", *(
@@ -113,6 +122,18 @@ class ChangedPrograms(harness.WithDirectory):
 
                 self.assertNotIn("changed", self.resume(old))
                 self.assertIn(name, self.resume(new).partition(" changed since checkpoint")[0].partition("warning")[2])
+
+    def test_a_quiet_run_shows_the_warning(self):
+        self.start("quiet", processor())
+
+        self.assertIn("the event time of the source changed", self.resume(processor(time=":end"), "--quiet"))
+
+    def test_a_changed_filter_is_logged_beside_a_new_aggregate(self):
+        self.start("filter and aggregate", processor())
+
+        errors = self.resume(processor("(filter :km)").replace(":n (count)", ":n (count) :km (sum :km)"))
+
+        self.assertRegex(errors, r"info: stream \S+ resumes with a changed program")
 
     def test_new_rows_in_a_lookup_table_are_no_change_of_the_program(self):
         for case in "the file of a table", "the source of a lookup", "the file of a lookup in SQL":

@@ -33,6 +33,20 @@ package struct StateInputs: Sendable {
         self.definitions[name, default: []].formUnion(numbered)
     }
 
+    /// Records which records the functions of a union's branch receive, which the list of all functions does not show.
+    ///
+    /// The entries of the sources can be compared even if the branch has been renamed.
+    mutating func add(unionBranch name: String, _ functions: [Closure], in dataflow: DataflowDefinition) {
+        let upstream: Set<String> = dataflow.flows.reversed().reduce(into: [name]) { names, flow in
+            if names.contains(flow.name) { names.formUnion(flow.head.inputs) }
+        }
+        let steps = Set<Part>([Part("steps")] + functions.map { Part("", $0) })
+        self.definitions["a step of \(name)"] = steps.union(functions.isEmpty ? [] : upstream.map { Part($0) })
+        for source in dataflow.sources where upstream.contains(source.name) {
+            self.definitions["a step after \(source.name)", default: []].formUnion(steps)
+        }
+    }
+
     /// Adds the inputs of another branch.
     mutating func merge(_ other: StateInputs) {
         var seen: Set<Closure> = []

@@ -160,11 +160,9 @@ struct DataflowLowering {
             var branches: [Branch] = []
             for name in flow.head.inputs {
                 for var branch in self.branches(of: name, at: flow.range) {
-                    // The list of all functions does not show to which branch of a union each one belongs.
-                    let functions: [Closure] = branch.inputs.adding(branch.steps).functions
                     if flow.head.inputs.count > 1 {
-                        let parts = [StateInputs.Part("steps")] + functions.map { StateInputs.Part("", $0) }
-                        branch.inputs.definitions["a step of \(name)"] = Set(parts)
+                        let functions: [Closure] = branch.inputs.adding(branch.steps).functions
+                        branch.inputs.add(unionBranch: name, functions, in: self.dataflow)
                     }
                     branches.append(branch)
                 }

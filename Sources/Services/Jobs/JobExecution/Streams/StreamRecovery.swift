@@ -126,7 +126,7 @@ struct StreamRecovery {
                 self.manifest = manifest
                 self.changedDefinitions = comparison.warning(isQuery: job.stream.external != nil)
                 self.changedAggregates = comparison.note
-                if self.changedDefinitions ?? comparison.note == nil { self.changedProgram = comparison.programNote }
+                self.changedProgram = comparison.programNote
                 self.operatorsWithGaps = self.start.state?.operatorsWithGaps(in: job.stream) ?? []
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {

@@ -19,7 +19,9 @@ final class StreamWarnings: Sendable {
     func report(_ warning: HealthWarning) {
         let now = SystemWallClock().millisecondsSince1970
         guard self.history.withLock({ $0.add(warning, now: now) }) else { return }
-        ([.missedChange, .lostOutput].contains(warning.kind) ? self.logWrongResults : self.log)(warning.text)
+        let mixesState: Bool = warning.kind == .changedDefinitions && warning.severity == .problem
+        let isGrave: Bool = mixesState || [.missedChange, .lostOutput].contains(warning.kind)
+        (isGrave ? self.logWrongResults : self.log)(warning.text)
     }
 
     /// Reports a change to the input that the stream could not follow.
