@@ -60,6 +60,7 @@ package enum QueryPlanner {
         var normaliser = Normaliser(bound, shared: shared)
         var plans = bound.map { normaliser.positional($0) }
         if options.optimises { shared.rewrite(&plans) { DistinctFrames.rewrite($0, identifiers: identifiers) } }
+        shared.rewrite(&plans) { WideMoments.rewrite($0) ?? $0 }
         // Push filters down first, so that a subquery's outer rows are filtered before they are materialised for
         // sharing.
         if options.uses(.filterPushdown) { shared.rewrite(&plans, with: FilterPushdown.rewrite) }

@@ -185,7 +185,7 @@ package enum StreamPlanner {
         query.lookups += analyser.keyChecks.map(\.plan)
         query.usesLookupKeys = !analyser.keyChecks.isEmpty
         query.hasAvoidableProduct = analyser.rewritten.hasAvoidableProduct
-        query.hasDistinctFrame = analyser.rewritten.hasDistinctFrame
+        query.hasImprovableAggregate = analyser.rewritten.hasImprovableAggregate
         query.windowColumns = lowering.windowColumns
         for (index, result) in results.enumerated() where result.updates == nil {
             query.resultTimes[index] = result.times.first { !$0.isNullable }?.time

@@ -17,11 +17,11 @@ package struct StreamQuery: Sendable {
 
     /// Whether the written order of the joins has a cross product that a later planner generation avoids.
     package var hasAvoidableProduct = false
-    package var hasDistinctFrame: Bool = false
+    package var hasImprovableAggregate: Bool = false
 
-    /// The planner generations that make this query cheaper, in the order in which a new stream tries them.
+    /// The planner generations that improve this query, in the order in which a new stream tries them.
     package var cheaperGenerations: [Int] {
-        (self.hasDistinctFrame ? [7] : []) + (self.hasAvoidableProduct ? [6, 5, 4] : [])
+        (self.hasImprovableAggregate ? [7] : []) + (self.hasAvoidableProduct ? [6, 5, 4] : [])
     }
     /// The stage and the ``EventTime/shift`` of each window aggregate's time column, by its ID in the logical plan.
     package var windowColumns: [Int: (stage: String, shift: Int64)] = [:]

@@ -57,14 +57,19 @@ package struct AggregateState: Hashable, Sendable {
         case .count, .bitUnion, .bitParity: [.bigint]
         case .exactSum, .intervalSum: [.decimal(precision: SQLType.precisionLimit, scale: self.arguments[0].type.scale)]
         case .doubleSum: [.double]
-        case .moments: Array(repeating: .double, count: 3)
-        case .comoments: Array(repeating: .double, count: 6)
+        case .moments: Array(repeating: .double, count: self.hasOrigins ? 4 : 3)
+        case .comoments: Array(repeating: .double, count: self.hasOrigins ? 8 : 6)
         case .value, .sortedValues: [self.arguments[0].type]
         case .row: [self.order.isEmpty ? .boolean : .bytea, self.arguments[0].type]
         case .sketch: [.bytea]
         case .pieces: Array(repeating: .bytea, count: self.arguments.count + (self.order.isEmpty ? 0 : 1))
         }
     }
+
+    /// Whether moments have a further column for each argument, to which its mean is relative.
+    ///
+    /// A single double could not tell large exact numbers apart.
+    package var hasOrigins: Bool { self.arguments.contains { $0.type != .double } }
 
     /// Whether the function needs all values of a group, so that states cannot be merged.
     package var isHolistic: Bool {
@@ -104,6 +109,12 @@ package struct AggregateLayout: Sendable {
 }
 
 extension AggregateCall {
+    /// Whether the function is a variance, a covariance or a statistic that is derived from them.
+    package var usesMoments: Bool {
+        ["stddev_samp", "stddev_pop", "var_samp", "var_pop"].contains(self.function)
+            || AggregateFunctions.bivariateNames.contains(self.function)
+    }
+
     /// The states that the call needs, or an empty list if the function is not an aggregate.
     fileprivate var states: [AggregateState] {
         let value = Array(self.arguments.prefix(1))
@@ -131,8 +142,7 @@ extension AggregateCall {
             return state(.row(.less, skipsNulls: true), self.arguments, order: [key] + self.order)
         case "bit_and", "bit_or": return state(.bitUnion(isInverted: self.function == "bit_and"), value)
         case "bit_xor": return state(.bitParity, value)
-        case "stddev_samp", "stddev_pop", "var_samp", "var_pop": return state(.moments, value)
-        case _ where AggregateFunctions.bivariateNames.contains(self.function): return state(.comoments, self.arguments)
+        case _ where self.usesMoments: return state(self.arguments.count == 1 ? .moments : .comoments, self.arguments)
         case "approx_count_distinct": return state(.sketch, value)
         case "median", "quantile_cont", "quantile_disc", "mode":
             return state(.sortedValues(isDescending: self.order.first?.isDescending ?? false), value)

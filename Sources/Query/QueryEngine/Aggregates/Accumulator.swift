@@ -35,6 +35,8 @@ extension AggregateState {
         case .doubleSum: FoldAccumulator<DoubleSumFold>(self)
         case .bitUnion: FoldAccumulator<UnionFold>(self)
         case .bitParity: FoldAccumulator<ParityFold>(self)
+        case .moments where self.hasOrigins: FoldAccumulator<RelativeMomentsFold>(self)
+        case .comoments where self.hasOrigins: FoldAccumulator<RelativeComomentsFold>(self)
         case .moments: FoldAccumulator<MomentsFold>(self)
         case .comoments: FoldAccumulator<ComomentsFold>(self)
         case .value(let rule), .row(let rule, _): ChoiceAccumulator(rule, storages)

@@ -3,7 +3,8 @@ package import Expressions
 
 extension AggregateCall {
     /// Computes the final results of a non-holistic aggregate from its merged states.
-    package func result(from states: [Column]) throws(QueryError) -> Column {
+    package func result(from merged: [Column]) throws(QueryError) -> Column {
+        let states: [Column] = self.withoutOrigins(merged)
         defer { extendLifetime(states) }
         let count = states[0].count
         switch self.function {
@@ -29,6 +30,17 @@ extension AggregateCall {
             return .computed(.int64, count: count) { SketchAccumulator.estimate(sketches.bytes(at: $0)) }
         default: return states[states.count - 1]
         }
+    }
+
+    /// Returns the states with absolute means, if they are moments that are relative to origins.
+    private func withoutOrigins(_ states: [Column]) -> [Column] {
+        guard self.usesMoments, states.count == 4 * self.arguments.count else { return states }
+        var absolute = [Column](states.dropLast(self.arguments.count))
+        for (index, origin) in states.suffix(self.arguments.count).enumerated() {
+            let (means, origins) = (states[2 * index + 1].doubles, origin.doubles)
+            absolute[2 * index + 1] = .computed(.double, count: origin.count) { origins[$0] + means[$0] }
+        }
+        return absolute
     }
 
     private func exactSums(_ sums: Column) throws(QueryError) -> Column {

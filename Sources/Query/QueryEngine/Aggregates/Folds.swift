@@ -180,6 +180,40 @@ struct ComomentsFold: Fold {
     }
 }
 
+/// The state of a variance whose mean is relative to an origin.
+struct RelativeMomentsFold: Fold {
+    static var storage: Storage { .double }
+    static var isNullable: Bool { false }
+    var moments: MomentsFold
+    var origin: Double
+
+    mutating func merge(_ other: Self) -> Bool {
+        if self.moments.count == 0 { self.origin = other.origin }
+        var shifted: MomentsFold = other.moments
+        shifted.mean += other.origin - self.origin
+        return self.moments.merge(shifted)
+    }
+}
+
+/// The state of a covariance whose means are relative to two origins.
+struct RelativeComomentsFold: Fold {
+    static var storage: Storage { .double }
+    static var isNullable: Bool { false }
+    var moments: ComomentsFold
+    var firstOrigin: Double
+    var secondOrigin: Double
+
+    mutating func merge(_ other: Self) -> Bool {
+        if self.moments.first.count == 0 {
+            (self.firstOrigin, self.secondOrigin) = (other.firstOrigin, other.secondOrigin)
+        }
+        var shifted: ComomentsFold = other.moments
+        shifted.first.mean += other.firstOrigin - self.firstOrigin
+        shifted.secondMean += other.secondOrigin - self.secondOrigin
+        return self.moments.merge(shifted)
+    }
+}
+
 extension Double {
     /// Interpolates linearly from this value, at a weight of 0, to `other`, at a weight of 1.
     func interpolated(to other: Double, weight: Double) -> Double {

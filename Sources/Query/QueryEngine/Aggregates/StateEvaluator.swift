@@ -116,7 +116,10 @@ package final class StateEvaluator {
         case .bitUnion:
             let values = arguments[0].int64s
             return [.computed(.int64, count: count, nulls: arguments[0].nulls) { ~values[$0] }]
-        case .moments, .comoments: return Self.moments(of: arguments)
+        case .moments, .comoments:
+            guard state.hasOrigins else { return Self.moments(of: arguments) }
+            let parts = zip(arguments, state.arguments).map { Self.split($0, scale: $1.type.scale) }
+            return Self.moments(of: parts.map(\.rest)) + parts.map(\.origin)
         case .row(_, let skipsNulls):
             var key = order.first ?? Column.computed(.byte, count: count) { _ in UInt8(1) }
             if skipsNulls { key.setNulls(Column.nulls(inAnyOf: arguments)) }
@@ -139,6 +142,33 @@ package final class StateEvaluator {
             return field == .months
                 ? Int64(interval.months) : field == .days ? Int64(interval.days) : interval.microseconds
         }
+    }
+
+    /// The step between origins, which leaves a mean about nine digits after the decimal point.
+    private static let originStep: Int64 = 1 << 24
+
+    /// Splits numbers into a whole origin that a double represents exactly, and the rest.
+    private static func split(_ numbers: Column, scale: Int) -> (origin: Column, rest: Column) {
+        let (count, step): (Int, Int64) = (numbers.count, self.originStep)
+        if numbers.storage == .double { return (.computed(.double, count: count) { _ in 0.0 }, numbers) }
+        if numbers.storage == .int64, scale == 0 {
+            let values = numbers.int64s
+            return (
+                .computed(.double, count: count) { Double(values[$0] / step * step) },
+                .computed(.double, count: count, nulls: numbers.nulls) { Double(values[$0] % step) }
+            )
+        }
+        let wide: Column = numbers.extended(to: .int128)
+        let (values, unit) = (wide.int128s, (0..<scale).reduce(Int128(1)) { power, _ in power * 10 })
+        // The cells of NULLs may have any value, so the arithmetic must not trap.
+        let size = Int128(step)
+        let origin = Column.computed(.double, count: count) { Double(values[$0] / unit / size) }
+        let steps = origin.doubles
+        let rest = Column.computed(.double, count: count, nulls: numbers.nulls) { row -> Double in
+            Double(values[row] &- Int128(steps[row]) &* size &* unit) / Double(unit)
+        }
+        defer { extendLifetime((wide, origin)) }
+        return (.computed(.double, count: count) { steps[$0] * Double(size) }, rest)
     }
 
     /// Returns the fields of ``MomentsFold`` for one argument, or those of ``ComomentsFold`` for two.

@@ -15,8 +15,8 @@ package struct RewrittenStream {
     /// Whether the written joins have a cross product that the newest generation avoids or recomputes less often.
     package let hasAvoidableProduct: Bool
 
-    /// Whether a window function counts distinct values, for which generation 7 builds no lists.
-    package let hasDistinctFrame: Bool
+    /// Whether generation 7 would store less or more exact state (see ``DistinctFrames`` and ``WideMoments``).
+    package let hasImprovableAggregate: Bool
 
     /// Whether a join on an `OR` has been split, or could be.
     package let hasDisjunction: Bool
@@ -37,13 +37,18 @@ package struct RewrittenStream {
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
         var plans = ordered.map { normaliser.positional($0) }
-        var hasDistinctFrame: Bool = false
+        var hasImprovableAggregate: Bool = false
         shared.rewrite(&plans) { plan in
             guard DistinctFrames.applies(to: plan) else { return plan }
-            hasDistinctFrame = true
+            hasImprovableAggregate = true
             return generation >= 7 ? DistinctFrames.rewrite(plan, identifiers: identifiers) : plan
         }
-        self.hasDistinctFrame = hasDistinctFrame
+        shared.rewrite(&plans) { plan in
+            guard let exact = WideMoments.rewrite(plan) else { return plan }
+            hasImprovableAggregate = true
+            return generation >= 7 ? exact : plan
+        }
+        self.hasImprovableAggregate = hasImprovableAggregate
         shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared, isStream: true).rewrite)
         guard !identifiers.isExhausted else { return nil }

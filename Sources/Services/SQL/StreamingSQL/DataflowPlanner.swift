@@ -140,7 +140,7 @@ final class DataflowPlanner {
         self.query.lookups += planned.lookups
         self.warnings += planned.costWarnings.map { self.lowering.places(at: query.range).diagnostic($0, .warning) }
         if planned.hasAvoidableProduct { self.query.hasAvoidableProduct = true }
-        if planned.hasDistinctFrame { self.query.hasDistinctFrame = true }
+        if planned.hasImprovableAggregate { self.query.hasImprovableAggregate = true }
         return plan
     }
 
