@@ -79,3 +79,15 @@ class JobPlans(harness.WithCluster):
     def test_a_new_job_starts_from_the_beginning(self):
         self.assertEqual(self.outcomes(self.plan("new.fl", fluent("new"))),
                          {"job": "starts from the beginning", "distributed-files": "new", "window": "starts empty"})
+
+    def test_a_window_gains_an_aggregate_of_a_later_planner_generation(self):
+        old = SQL.format(size="1 min").replace("sql/", "later/").replace("page TEXT", "page TEXT, ms BIGINT")
+        self.deploy("later.sql", old)
+
+        for call in "array_agg(ms)", "stddev(ms)":
+            with self.subTest(call):
+                outcome, reason = self.plan("later.sql", old.replace("AS n", f"AS n, {call} AS added"))["state", "tumble"]
+
+                self.assertEqual(outcome, "kept")
+                self.assertIn("gains", reason)
+                self.weir("submit", self.directory / "later.sql", "--replace")

@@ -72,7 +72,8 @@ extension RuntimeConfiguration {
         }
         let streams = self.findings(of: program, isWanted: isWanted).streams
         return streams.reduce(into: [:]) {
-            $0[$1.name] = StreamOutline(signatures: $1.signatures, sources: $1.sources, fingerprints: $1.fingerprints)
+            let signatures: StateSignatures = $1.signatures.withoutGenerations
+            $0[$1.name] = StreamOutline(signatures: signatures, sources: $1.sources, fingerprints: $1.fingerprints)
         }
     }
 
@@ -147,12 +148,32 @@ extension RuntimeConfiguration {
             }
             outlines[plan.definition.name] = stream.map {
                 StreamOutline(
-                    signatures: $0.signatures,
+                    signatures: $0.signatures.withoutGenerations,
                     sources: Dictionary(sources) { $0 + $1 },
                     fingerprints: plan.fingerprints
                 )
             }
         }
         return outlines
+    }
+}
+
+extension StateSignatures {
+    /// The signatures with the first planner generation in place of their own.
+    ///
+    /// A replacement uses the generation of its checkpoint, even if a new stream would choose another one.
+    fileprivate var withoutGenerations: StateSignatures {
+        func first(_ shape: String) -> String {
+            let prefix: String = "generation "
+            return shape.hasPrefix(prefix)
+                ? prefix + "1" + shape.dropFirst(prefix.count).drop(while: \.isNumber) : shape
+        }
+        let aggregates: [String: AggregateShape] = self.aggregates.mapValues { own in
+            var shape = AggregateShape(frame: first(own.frame), places: own.places, aggregates: own.aggregates)
+            (shape.feedsAggregate, shape.feedsSteps) = (own.feedsAggregate, own.feedsSteps)
+            shape.followsWindow = own.followsWindow
+            return shape
+        }
+        return StateSignatures(self.shapes.mapValues(first), aggregates: aggregates)
     }
 }
