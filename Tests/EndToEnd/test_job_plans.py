@@ -86,8 +86,7 @@ class JobPlans(harness.WithCluster):
 
         for call in "array_agg(ms)", "stddev(ms)":
             with self.subTest(call):
-                outcome, reason = self.plan("later.sql", old.replace("AS n", f"AS n, {call} AS added"))["state", "tumble"]
+                plan = self.plan("later.sql", old.replace("AS n", f"AS n, {call} AS added"))
 
-                self.assertEqual(outcome, "kept")
-                self.assertIn("gains", reason)
+                self.assertEqual([outcome for outcome, reason in plan.values() if "gains" in (reason or "")], ["kept"])
                 self.weir("submit", self.directory / "later.sql", "--replace")
