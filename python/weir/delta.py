@@ -1,0 +1,114 @@
+"""A Delta Lake table, through the package deltalake."""
+
+import importlib
+import tempfile
+from collections.abc import Iterator
+from typing import IO, Any
+
+import pyarrow as pa
+
+from weir._wire import UsageError
+from weir.interfaces import Table, TransientError
+
+# The columns that are added to a change of a keyed table.
+IS_DELETED = "weir_is_deleted"
+NUMBER = "weir_number"
+
+
+def quoted(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"
+
+
+class Delta:
+    """Reads, appends and upserts rows. The properties other than `path` are the storage options of deltalake."""
+
+    def __init__(self, table: Table) -> None:
+        self.table, self.options = table, dict(table.properties)
+        if "path" not in self.options:
+            raise UsageError("it needs the property path")
+        if table.follows:
+            raise UsageError("a Delta table cannot be followed")
+        self.path = self.options.pop("path")
+        self.lake = importlib.import_module("deltalake")
+        # The version whose marker was read, so that deltalake detects a later commit with the same identity.
+        self.snapshot: Any = None
+        self.spool: tuple[IO[bytes], pa.ipc.RecordBatchStreamWriter] | None = None
+
+    def open(self) -> Any:
+        return self.lake.DeltaTable(self.path, storage_options=self.options or None)
+
+    def open_for_writing(self) -> Any:
+        if not self.lake.DeltaTable.is_deltatable(self.path, storage_options=self.options or None):
+            self.lake.DeltaTable.create(self.path, self.table.schema, mode="ignore", storage_options=self.options or None)
+        return self.open()
+
+    def schema(self) -> pa.Schema:
+        return pa.schema(self.open().schema().to_arrow())
+
+    def read(self, split: str, position: int) -> Iterator[pa.RecordBatch]:
+        names = self.table.schema.names if self.table.schema else None
+        yield from self.open().to_pyarrow_dataset().to_batches(columns=names)
+
+    def add(self, batch: pa.RecordBatch, is_deleted: bool) -> None:
+        if self.table.primary_key:
+            batch = batch.append_column(IS_DELETED, pa.repeat(is_deleted, len(batch)))
+        if self.spool is None:
+            file = tempfile.TemporaryFile()
+            self.spool = (file, pa.ipc.new_stream(file, batch.schema))
+        self.spool[1].write_batch(batch)
+
+    def write(self, batch: pa.RecordBatch) -> None:
+        self.add(batch, is_deleted=False)
+
+    def delete(self, keys: pa.RecordBatch) -> None:
+        schema = self.table.schema or keys.schema
+        columns = [keys.column(field.name) if field.name in keys.schema.names else pa.nulls(len(keys), field.type) for field in schema]
+        self.add(pa.record_batch(columns, schema=schema), is_deleted=True)
+
+    def merge(self, target: Any, changes: pa.Table, properties: Any) -> None:
+        key = list(self.table.primary_key)
+        # A merge would silently truncate a value that does not fit its column.
+        stored = pa.schema(target.schema().to_arrow())
+        kinds = {field.name.lower(): field.type for field in stored}
+        changes = changes.cast(pa.schema([(field.name, kinds.get(field.name.lower(), field.type)) for field in changes.schema]))
+        numbered = changes.select(key).append_column(NUMBER, pa.array(range(len(changes)), pa.int64()))
+        latest = changes.take(numbered.group_by(key).aggregate([(NUMBER, "max")]).column(f"{NUMBER}_max"))
+        values = {quoted(name): f"s.{quoted(name)}" for name in changes.schema.names if name != IS_DELETED}
+        condition = " AND ".join(f"t.{quoted(name)} = s.{quoted(name)}" for name in key)
+        merge = target.merge(latest, condition, source_alias="s", target_alias="t", commit_properties=properties)
+        merge = merge.when_matched_delete(f"s.{IS_DELETED}").when_matched_update(values)
+        merge.when_not_matched_insert(values, f"NOT s.{IS_DELETED}").execute()
+
+    def store(self, target: Any, properties: Any) -> None:
+        if self.spool is None:
+            return
+        (file, writer), self.spool = self.spool, None
+        with file:
+            writer.close()
+            file.seek(0)
+            try:
+                if self.table.primary_key:
+                    self.merge(target, pa.ipc.open_stream(file).read_all(), properties)
+                else:
+                    self.lake.write_deltalake(target, pa.ipc.open_stream(file), mode="append", commit_properties=properties)
+            except self.lake.exceptions.CommitFailedError as error:
+                raise TransientError(str(error)) from error
+
+    def flush(self) -> None:
+        if self.spool:
+            self.store(self.open_for_writing(), None)
+
+    def last_committed(self, identity: str) -> int | None:
+        self.snapshot = self.open_for_writing()
+        version: int | None = self.snapshot.transaction_version(identity)
+        return version
+
+    def commit(self, identity: str, checkpoint: int, previous: int | None) -> None:
+        if self.last_committed(identity) != previous:
+            raise TransientError("another run of the job has committed in the meantime")
+        properties = self.lake.CommitProperties(app_transactions=[self.lake.Transaction(identity, checkpoint)])
+        self.store(self.snapshot, properties)
+        # A merge that changes no row commits nothing.
+        if self.last_committed(identity) == previous:
+            empty = self.schema().empty_table()
+            self.lake.write_deltalake(self.snapshot, empty, mode="append", commit_properties=properties)
