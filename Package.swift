@@ -245,6 +245,15 @@ let formats: [Target] = [
         "Formats/RecordCodecs",
         ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
     ),
+    target("Formats/PythonProtocol", ["Columns", "RecordCodecs", "WireFormat"]),
+    target(
+        "Formats/PythonProcess",
+        [
+            "Columns", "ConnectorKit", "Encodings", "Environment", "FluentSyntax", "Locks", "PathCalls", "Platform",
+            "PythonProtocol", "Units", "WireFormat",
+        ],
+        isCold: true
+    ),
     target("Formats/Parquet", ["CPageKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "TableKit"]),
     target(
         "Formats/TableFormats",
@@ -394,7 +403,7 @@ let services: [Target] = [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
-            "StreamQuery", "TableKit", "Units",
+            "StreamQuery", "TableKit", "Units", "PythonProcess", "PythonProtocol",
             "ObjectStorage", "Locks", "Pieces", "SimulationSwitch",
         ]
     ),
@@ -543,7 +552,7 @@ let programs: [Target] = [
         [
             "SchemaRegistry", "ObjectStorage", "RemoteStorage",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "PostgresConnector", "IcebergConnector",
+            "PostgresConnector", "IcebergConnector", "PythonConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "Platform", "StreamFormats", "TableFormats", "TableKit", "Locks",
         ],
         isCold: true
@@ -553,7 +562,7 @@ let programs: [Target] = [
         [
             "BackupCore", "BackupStorage", "CatalogCore", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
-            "ConnectorKit", "NativeCode", "LanguageTools",
+            "ConnectorKit", "NativeCode", "LanguageTools", "PythonProcess", "PythonProtocol",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -601,6 +610,14 @@ let connectors: [Target] =
             "RecordCodecs", "TableFormats", "TableKit", "WireFormat",
         ],
         testKit: ["SeedKit"]
+    )
+    + connector(
+        "python",
+        "PythonConnector",
+        [
+            "Columns", "Locks", "ObjectStorage", "Platform", "PythonProcess", "PythonProtocol", "RecordCodecs",
+            "StreamFormats", "TableFormats", "TableKit", "WireFormat",
+        ]
     )
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
@@ -900,6 +917,7 @@ let fuzzTargets: [Target] = [
     fuzz("JSON", ["Columns", "Engine"]),
     fuzz("CSV", ["Engine", "JobPlan"]),
     fuzz("Value", ["Engine"]),
+    fuzz("PythonReplies", ["Columns", "PythonProtocol"]),
     fuzz("TimeZone", ["Calendars"]),
     fuzz("Rows", ["Engine", "EngineTestKit", "WireFormat", "ConnectorKit", "Storage"]),
     fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),

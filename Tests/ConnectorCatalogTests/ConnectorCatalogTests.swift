@@ -5,8 +5,7 @@ import Testing
 @Suite struct ConnectorCatalogTests {
     private static let names = [
         "distributed-files", "distributed-path", "generate", "http-sink", "iceberg-table", "kafka-stream",
-        "kafka-topic", "postgres-changes", "postgres-table", "stdin",
-        "stdout",
+        "kafka-topic", "postgres-changes", "postgres-table", "python-table", "stdin", "stdout",
     ]
 
     private let catalog = ConnectorCatalog.standard

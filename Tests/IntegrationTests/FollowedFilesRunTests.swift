@@ -93,7 +93,7 @@ import Testing
             to: "job.fl"
         )
 
-        for out in ["gs://bucket/out", "hdfs://name/out", "C:\\out", "$HOME/out"] {
+        for out in ["wasb://bucket/out", "viewfs://name/out", "C:\\out", "$HOME/out"] {
             let outcome = try self.folder.run("-D", "out=\(out)")
             #expect(outcome.code != 0)
             #expect(outcome.notes.contains(out), "\(outcome.notes)")

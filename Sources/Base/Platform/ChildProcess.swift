@@ -153,7 +153,7 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    private static func text(ofStatus status: Int32) -> String {
+    static func text(ofStatus status: Int32) -> String {
         let signal = status & 0x7F
         guard signal != 0 else { return "ended with exit code \(status >> 8 & 0xFF)" }
         let name = unsafe strsignal(signal).map { unsafe String(cString: $0) } ?? "unknown"

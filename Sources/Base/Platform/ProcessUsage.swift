@@ -29,6 +29,14 @@ package struct ProcessUsage: Hashable, Sendable {
         return max(0, pages[1] - pages[2]) * Int64(sysconf(Int32(_SC_PAGESIZE)))
     }
 
+    /// Returns the sum of ``anonymousBytesNow(of:)`` over the children of a process.
+    package static func anonymousBytesOfChildren(of process: Int32) -> Int64 {
+        guard OperatingSystem.simulated == nil else { return 0 }
+        let threads: [String] = (try? LocalDisk().list("/proc/\(process)/task")) ?? []
+        return threads.flatMap { (TextFile.read("/proc/\(process)/task/\($0)/children") ?? "").split(separator: " ") }
+            .compactMap { Int32($0) }.reduce(0) { $0 + self.anonymousBytesNow(of: $1) }
+    }
+
     /// Returns the current usage.
     ///
     /// The memory values are 0 if the kernel does not report them.

@@ -50,6 +50,9 @@ package struct StreamDestination: Sendable {
         if case .records = self.encoding { self.sinkSettings.boolean("exactly-once") == false } else { false }
     }
 
+    /// How often each row is written, if the user's code determines that.
+    package var guarantee: String? { self.connector.typed?.guarantee(of: self.sinkSettings, isWritten: true) }
+
     /// Creates the sink for one run.
     ///
     /// `open` creates a sink of bytes from ``sinkSettings``.

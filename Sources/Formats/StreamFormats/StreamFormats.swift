@@ -182,7 +182,12 @@ package struct StreamFormats: Sendable {
         let summary = ([options.connector.name] + options.paths).joined(separator: " ")
         var streaming = StreamProperties(name: reference.tableName ?? summary, isBounded: false)
         (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
-        if options.traits.hasUpserts { streaming.changes = reference.primaryKey.isEmpty ? .retractions : .upserts }
+        streaming.guarantee = options.connector.typed?.guarantee(of: settings, isWritten: false)
+        if options.traits.hasUpserts {
+            // A followed table without a key only grows, whereas a log of changes also retracts rows.
+            let keyless: StreamProperties.Changes = options.traits.isUnbounded ? .retractions : .appends
+            streaming.changes = reference.primaryKey.isEmpty ? keyless : .upserts
+        }
         _ = try Self.metadata(of: reference, hasMessages: false)
         let format = options.connector.typed?.nativeFormat(settings) ?? TextFormat(catalog: self.formats)
         var context = MessageContext(formatName: format.names.first ?? "", settings: settings, summary: summary)

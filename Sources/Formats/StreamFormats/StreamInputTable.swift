@@ -159,6 +159,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         return try self.connector.typed?.open(self.sourceSettings, as: schema).table
     }
 
+    package var skipsErrors: Bool { self.onError != .fail }
     package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }
 
     package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {

@@ -56,9 +56,13 @@ package protocol TableConnector: ConnectorFactory {
 
     /// Creates the sink of a stream, without connecting.
     func makeStreamSink(_ call: ConnectorSettings, writing schema: RowSchema) throws(QueryError) -> any RowStreamSink
+
+    /// Returns how often a stream reads or writes each row, for `EXPLAIN`, if the user's code determines that.
+    func guarantee(of call: ConnectorSettings, isWritten: Bool) -> String?
 }
 
 extension TableConnector {
+    package func guarantee(of call: ConnectorSettings, isWritten: Bool) -> String? { nil }
     package var hasDefaults: Bool { true }
     package var snapshotOptions: [String] { [] }
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }

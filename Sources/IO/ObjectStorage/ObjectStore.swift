@@ -11,6 +11,9 @@ package protocol ObjectStore: Sendable {
     /// The reason why operations are currently being retried, or nil if none is.
     var problem: String? { get }
 
+    /// Whether no other writer can act between the check of a ``WriteCondition`` and its write.
+    var hasAtomicConditions: Bool { get }
+
     /// Returns the URL of a key for use in messages, without any secret.
     func name(of key: String) -> String
 
@@ -183,6 +186,8 @@ extension ConnectorError {
 }
 
 extension ObjectStore {
+    package var hasAtomicConditions: Bool { true }
+
     /// The maximum size of one read, beyond which it is refused.
     private static var rangeBytesLimit: Int { 2 << 30 }
 

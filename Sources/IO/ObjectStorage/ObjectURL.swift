@@ -2,6 +2,10 @@
 package struct ObjectURL: Hashable, Sendable, CustomStringConvertible {
     package enum Scheme: String, Sendable {
         case s3, http, https, file
+        case gs, gcs, abfs, abfss, az, hdfs, webhdfs, ftp, sftp
+
+        /// Whether Python's package fsspec provides the store.
+        package var needsPython: Bool { ![.s3, .http, .https, .file].contains(self) }
     }
 
     package let scheme: Scheme
@@ -17,12 +21,14 @@ package struct ObjectURL: Hashable, Sendable, CustomStringConvertible {
     /// Parses a remote URL, or returns nil for any other text; `s3a` and `s3n` are Hadoop's names for `s3`.
     package init?(_ text: String) {
         let name = text.utf8.prefix { $0 != UInt8(ascii: ":") }
-        let word = String(decoding: name.prefix(6), as: UTF8.self).lowercased()
+        let word = String(decoding: name.prefix(8), as: UTF8.self).lowercased()
         guard let scheme = Scheme(rawValue: word == "s3a" || word == "s3n" ? "s3" : word), scheme != .file,
             text.utf8.dropFirst(name.count).starts(with: "://".utf8)
         else { return nil }
         let rest = text.utf8.dropFirst(name.count + 3)
-        let bucket = rest.prefix { $0 != UInt8(ascii: "/") && (scheme == .s3 || $0 != UInt8(ascii: "?")) }
+        let bucket = rest.prefix {
+            $0 != UInt8(ascii: "/") && (scheme == .s3 || scheme.needsPython || $0 != UInt8(ascii: "?"))
+        }
         let key = rest.dropFirst(bucket.count)
         self.scheme = scheme
         self.bucket = String(decoding: bucket, as: UTF8.self)
@@ -53,6 +59,8 @@ package struct ObjectURL: Hashable, Sendable, CustomStringConvertible {
     /// The URL without a login, and without the query of a web server.
     package var description: String {
         guard self.scheme != .file else { return self.key }
+        // In Azure's addresses, the name before the @ is that of a container.
+        guard ![.abfs, .abfss].contains(self.scheme) || self.bucket.contains(":") else { return self.text }
         let key = self.isWeb ? String(self.key.prefix { $0 != "?" }) : self.key
         return "\(self.scheme.rawValue)://\(self.bucket.split(separator: "@").last ?? "")/\(key)"
     }

@@ -64,6 +64,8 @@ package struct DataflowForm: Sendable {
         case limit(Part)
         case distinct(Key?, Part)
         case columns([String], Part)
+        /// A call of a Python function, whose arguments are the keys or else the whole record.
+        case python(Key?, Part)
     }
 
     package struct Flow: Sendable {
@@ -100,6 +102,10 @@ package struct DataflowForm: Sendable {
         "time", "watermark", "idle-after", "advance-when-idle", "drift-limit", "future-limit", "format",
     ]
     static let windowOptionNames = ["allowed-lateness", "late", "trigger"]
+
+    /// The options of a `python` step other than `:on`, and the name under which its function is stored.
+    package static let pythonOptionNames = ["as", "returns", "vectorized", "concurrency", "timeout", "retries", "code"]
+    package static let targetOption = "target"
 
     package static func orderOption(_ index: Int) -> String { "input \(index)" }
     package static func typeOption(_ index: Int) -> String { "type \(index)" }

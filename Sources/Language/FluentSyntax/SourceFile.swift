@@ -14,6 +14,9 @@ package struct SourceFile: Sendable {
     /// The segments of the bundle, or an empty array if the text is not a bundle.
     private let segments: [ProgramBundle.Segment]
 
+    /// The texts that ``EmbeddedFiles`` has inserted, which the user has not written.
+    private let inserted: [Range<Int>]
+
     package init(name: String, bytes: [UInt8]) {
         let bytes = ProgramText.utf8(bytes)
         self.name = name
@@ -23,6 +26,7 @@ package struct SourceFile: Sendable {
             starts.append(index + 1)
         }
         self.lineStarts = starts
+        self.inserted = EmbeddedFiles.ranges(in: bytes)
         self.segments = ProgramBundle.segments(of: bytes) ?? []
     }
 
@@ -35,7 +39,7 @@ package struct SourceFile: Sendable {
         let offset = min(max(offset, 0), self.bytes.count)
         let index = self.lineIndex(of: offset)
         // Columns count scalars, and each scalar has exactly one byte that is not a continuation byte.
-        let column = self.bytes[self.lineStarts[index]..<offset].count { $0 & 0xC0 != 0x80 } + 1
+        let column = self.written(self.lineStarts[index]..<offset).count { $0 & 0xC0 != 0x80 } + 1
         guard let segment = self.segment(at: offset) else { return SourceLocation(line: index + 1, column: column) }
         return SourceLocation(line: segment.line + max(index - self.lineIndex(of: segment.start), 0), column: column)
     }
@@ -73,7 +77,18 @@ package struct SourceFile: Sendable {
         let start = self.lineStarts[index]
         var end = index + 1 < self.lineStarts.count ? self.lineStarts[index + 1] - 1 : self.bytes.count
         if end > start, self.bytes[end - 1] == UInt8(ascii: "\r") { end -= 1 }
-        return String(decoding: self.bytes[start..<end], as: UTF8.self)
+        return String(decoding: self.written(start..<end), as: UTF8.self)
+    }
+
+    private func written(_ range: Range<Int>) -> ArraySlice<UInt8> {
+        var bytes: ArraySlice<UInt8> = self.bytes[range]
+        for hidden in self.inserted.reversed() where hidden.overlaps(range) {
+            bytes = ArraySlice(
+                bytes.prefix(max(hidden.lowerBound - range.lowerBound, 0))
+                    + bytes.dropFirst(hidden.upperBound - range.lowerBound)
+            )
+        }
+        return bytes
     }
 
     private func lineIndex(of offset: Int) -> Int {

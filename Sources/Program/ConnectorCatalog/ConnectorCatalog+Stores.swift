@@ -2,6 +2,7 @@ package import ConnectorKit
 internal import Locks
 package import ObjectStorage
 internal import RemoteStorage
+internal import PythonConnector
 
 extension ConnectorCatalog {
     package typealias StoresFactory = @Sendable (ConnectorContext) -> any ObjectStores
@@ -21,7 +22,7 @@ extension ConnectorCatalog {
     }
 
     static func makeStores(_ context: ConnectorContext) -> any ObjectStores {
-        self.substitute.withLock { $0 }?.make(context) ?? RemoteStores(context)
+        self.substitute.withLock { $0 }?.make(context) ?? FileSystemStores(adding: RemoteStores(context), context)
     }
 
     /// The object stores that the connectors use.

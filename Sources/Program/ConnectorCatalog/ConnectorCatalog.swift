@@ -13,6 +13,7 @@ internal import StdoutConnector
 internal import StreamFormats
 internal import TableFormats
 internal import TableKit
+internal import PythonConnector
 
 /// The catalogue of all connectors in this build.
 ///
@@ -58,6 +59,7 @@ package struct ConnectorCatalog: ListingResolver {
             FormatProvider(formats),
             PostgresConnector(context),
             PostgresChangesConnector(context),
+            PythonConnector(context),
             StdoutConnector(),
             StoreProvider(stores),
         ]

@@ -28,6 +28,9 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Scans use it to report the file and line.
     package var row: Int?
 
+    /// Whether a batch query skips the row if its table has `on_error`, as a stream does for any expression.
+    package var isSkippableInBatch: Bool = false
+
     package init(
         _ code: String,
         _ message: String,

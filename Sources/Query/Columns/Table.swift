@@ -41,6 +41,9 @@ package protocol Table: AnyObject, Sendable {
     /// Whether a second scan has no effect other than its cost, such as counting a malformed record again.
     var canBeScannedAgain: Bool { get }
 
+    /// Whether the table's malformed records are skipped instead of failing the query.
+    var skipsErrors: Bool { get }
+
     /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
@@ -56,6 +59,7 @@ package protocol Table: AnyObject, Sendable {
 extension Table {
     package var isSystemTable: Bool { false }
     package var canBeScannedAgain: Bool { false }
+    package var skipsErrors: Bool { false }
 
     package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] { [] }
 }

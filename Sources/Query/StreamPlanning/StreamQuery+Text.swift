@@ -14,7 +14,9 @@ extension StreamQuery {
                 let time = watermark.expression?.text { fields[$0].name } ?? fields[watermark.field].name
                 line += "; watermark \(time) - \(Self.duration(watermark.delay * 1_000))"
             }
-            lines.append(line + (properties.isBounded ? "; bounded" : ""))
+            lines.append(
+                line + (properties.isBounded ? "; bounded" : "") + (properties.guarantee.map { "; \($0)" } ?? "")
+            )
         }
         for (index, stage) in self.stages.enumerated() {
             lines.append("stage \(index + 1) \(stage.name): \(stage.label)")

@@ -48,6 +48,9 @@ package struct StreamProperties: Hashable, Sendable {
     package var primaryKey: [Int] = []
     package var watermark: Watermark?
 
+    /// How often each row is read, if the user's code determines that.
+    package var guarantee: String?
+
     /// The name of the format and, for CSV, its options.
     package var format: String = ""
 

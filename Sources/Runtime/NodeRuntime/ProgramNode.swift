@@ -19,7 +19,11 @@ internal import Telemetry
 package struct ProgramNodes: ClusterJoining {
     private let runtime: RuntimeConfiguration
 
-    package init(runtime: RuntimeConfiguration) { self.runtime = runtime }
+    package init(runtime: RuntimeConfiguration) {
+        self.runtime = runtime
+        // The variables are added before the program starts threads, so that joining only replaces their values.
+        PythonInterpreter.restrict(to: PythonInterpreter.chosen, onNode: PythonInterpreter.node ?? "")
+    }
 
     package func join(
         _ joinParameters: JoinParameters,
@@ -54,6 +58,10 @@ final class ProgramNode: ClusterMembership {
         self.isTemporary = joinParameters.directory == nil
         self.directory = joinParameters.directory ?? Self.temporaryDirectory
         let configuration = try Self.configuration(joinParameters, directory: self.directory)
+        if !configuration.roles.isEmpty {
+            // A node with a role plans or runs the jobs of other users.
+            PythonInterpreter.restrict(to: PythonInterpreter.chosen, onNode: "\(configuration.listen)")
+        }
         let services = HostedServices(
             configuration: configuration,
             runtime: runtime,

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 int weir_pin_current_thread(int cpu) {
@@ -161,6 +162,31 @@ extern char **environ;
 
 int weir_make_pipe(int ends[2]) { return pipe2(ends, O_CLOEXEC) == 0 ? 0 : errno; }
 
+/* Starts a program in its own process group, with the default handling of all signals. */
+static int spawn(
+    const char *path, const posix_spawn_file_actions_t *actions, char *const arguments[], char *const variables[],
+    int *identifier
+) {
+    /* A process that ignores SIGCHLD, which it can inherit, cannot get the exit status of its children: wait(2), NOTES. */
+    struct sigaction child;
+    if (sigaction(SIGCHLD, NULL, &child) == 0 && child.sa_handler == SIG_IGN) signal(SIGCHLD, SIG_DFL);
+
+    posix_spawnattr_t attributes;
+    posix_spawnattr_init(&attributes);
+    sigset_t none, all;
+    sigemptyset(&none);
+    sigfillset(&all);
+    posix_spawnattr_setsigmask(&attributes, &none);
+    posix_spawnattr_setsigdefault(&attributes, &all);
+    posix_spawnattr_setpgroup(&attributes, 0);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
+    pid_t started = 0;
+    int code = posix_spawnp(&started, path, actions, &attributes, arguments, variables);
+    *identifier = started;
+    posix_spawnattr_destroy(&attributes);
+    return code;
+}
+
 int weir_start_program(
     const char *path, char *const arguments[], const char *variable, int errors, int *identifier
 ) {
@@ -172,31 +198,58 @@ int weir_start_program(
     variables[count] = (char *)variable;
     variables[count + 1] = NULL;
 
-    /* A process that ignores SIGCHLD, which it can inherit, cannot get the exit status of its children: wait(2), NOTES. */
-    struct sigaction child;
-    if (sigaction(SIGCHLD, NULL, &child) == 0 && child.sa_handler == SIG_IGN) signal(SIGCHLD, SIG_DFL);
-
     posix_spawn_file_actions_t actions;
-    posix_spawnattr_t attributes;
     posix_spawn_file_actions_init(&actions);
-    posix_spawnattr_init(&attributes);
     posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
     posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
     posix_spawn_file_actions_adddup2(&actions, errors, STDERR_FILENO);
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    sigset_t none, all;
-    sigemptyset(&none);
-    sigfillset(&all);
-    posix_spawnattr_setsigmask(&attributes, &none);
-    posix_spawnattr_setsigdefault(&attributes, &all);
-    posix_spawnattr_setpgroup(&attributes, 0);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
-    pid_t started = 0;
-    int code = posix_spawn(&started, path, &actions, &attributes, arguments, variables);
-    *identifier = started;
-    posix_spawnattr_destroy(&attributes);
+    int code = spawn(path, &actions, arguments, variables, identifier);
     posix_spawn_file_actions_destroy(&actions);
     free(variables);
+    return code;
+}
+
+/* Moves a descriptor above those that an attached child receives, so that no action of the spawn overwrites it. */
+static int raise_descriptor(int descriptor) {
+    int raised = fcntl(descriptor, F_DUPFD_CLOEXEC, 5);
+    close(descriptor);
+    return raised;
+}
+
+int weir_start_attached(const char *path, char *const arguments[], int *identifier, int *channel, int *lifeline) {
+    int sockets[2], ends[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0) return errno;
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        int code = errno;
+        close(sockets[0]);
+        close(sockets[1]);
+        return code;
+    }
+    sockets[1] = raise_descriptor(sockets[1]);
+    ends[0] = raise_descriptor(ends[0]);
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, sockets[1], 3);
+    posix_spawn_file_actions_adddup2(&actions, ends[0], 4);
+    posix_spawn_file_actions_addclosefrom_np(&actions, 5);
+    int code = sockets[1] < 0 || ends[0] < 0 ? EMFILE : spawn(path, &actions, arguments, environ, identifier);
+    posix_spawn_file_actions_destroy(&actions);
+    if (code == 0) {
+        /* The kernel sends the signal when the last writer closes the pipe: fcntl(2), "Managing signals". */
+        fcntl(ends[0], F_SETOWN, -*identifier);
+        fcntl(ends[0], F_SETSIG, SIGKILL);
+        fcntl(ends[0], F_SETFL, O_ASYNC);
+        *channel = sockets[0];
+        *lifeline = ends[1];
+    } else {
+        close(sockets[0]);
+        close(ends[1]);
+    }
+    close(sockets[1]);
+    close(ends[0]);
     return code;
 }
 

@@ -58,9 +58,9 @@ struct MessageFormatter: ~Copyable {
     ) throws(InvalidMessage) {
         if self.options.writesTombstones, value.has(.nil), key.has(.nil), groupKey.has(.nil) {
             throw .options(
-                reason: "a tombstone without a key would delete nothing; to keep the key of the source message, add "
+                reason: "a tombstone without a key would delete nothing; if the source message has a key, add "
                     + ":keep-key true to the sink, or in a dataflow make (key-by (lambda (record) (message-key))) the "
-                    + "step before the sink"
+                    + "step before the sink; otherwise filter such records out"
             )
         }
         if self.options.refusesTombstones, value.has(.nil), !self.formatter.representsNil {

@@ -46,6 +46,9 @@ package final class FunctionProfile: Sendable {
 
         /// A line in the body of a SQL function.
         case body(of: String, line: Int)
+
+        /// A Python function, whose lines are unknown.
+        case python(String)
     }
 
     /// The time spent at each site, as a percentage of one thread.
@@ -86,7 +89,20 @@ package final class FunctionProfile: Sendable {
     private let cursors = Mutex<[MachineCursor]>([])  // tidy:allow a machine locks it once, and never waits
     private let samples = Mutex(Samples())  // tidy:allow no subtask locks it
 
+    /// The number of threads that are waiting for each Python function.
+    private let calls = Mutex<[String: Int]>([:])  // tidy:allow it is locked twice for each batch
+
     package init() {}
+
+    /// Attributes the time of `body` to a Python function.
+    package func timing<Result, Failure: Error>(
+        python name: String,
+        _ body: () throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        self.calls.withLock { $0[name, default: 0] += 1 }
+        defer { self.calls.withLock { $0[name] = $0[name].flatMap { $0 > 1 ? $0 - 1 : nil } } }
+        return try body()
+    }
 
     /// Returns a cursor for a new machine, or nil if the machine cannot be observed.
     func makeCursor(_ program: CompiledProgram, body: SourceFile? = nil) -> MachineCursor? {
@@ -105,7 +121,9 @@ package final class FunctionProfile: Sendable {
 
     /// Records what each machine is running, and should be called ten times a second.
     package func sample() {
-        let sites: [Site] = self.cursors.withLock { $0 }.compactMap(\.site)
+        let sites: [Site] =
+            self.cursors.withLock { $0 }.compactMap(\.site)
+            + self.calls.withLock { $0 }.flatMap { repeatElement(Site.python($0.key), count: $0.value) }
         self.samples.withLock { samples in
             samples.rounds = samples.rounds * Self.decay + 1
             samples.weights = samples.weights.mapValues { $0 * Self.decay }.filter { $0.value > 0.01 }
@@ -124,11 +142,22 @@ package final class FunctionProfile: Sendable {
 
     package func accept(_ loads: Loads, of place: Int) { self.samples.withLock { $0.remote[place] = loads } }
 
-    /// Names the function and line that take the most time, or returns nil if the functions take little.
+    /// Gives the time of each Python function, and names the line of FluentAI that takes the most, unless it is little.
     package func finding(in source: () -> SourceFile) -> String? {
         let own: Loads = self.loads
+        var all: Loads = self.samples.withLock { $0.remote.values.reduce(own) { $0.merging($1, uniquingKeysWith: +) } }
+        var texts: [String] = []
+        for case (.python(let name), let load) in all.sorted(by: { ($1.value, $0.key.text) < ($0.value, $1.key.text) })
+        {
+            texts.append("the Python function \(name) takes \(load) % of one thread's time")
+            all[.python(name)] = nil
+        }
+        texts += [self.slowestLine(among: all, in: source)].compactMap(\.self)
+        return texts.isEmpty ? nil : texts.joined(separator: "; ")
+    }
+
+    private func slowestLine(among all: Loads, in source: () -> SourceFile) -> String? {
         let lines: [Line: Int] = self.samples.withLock { samples in
-            let all: Loads = samples.remote.values.reduce(own) { $0.merging($1, uniquingKeysWith: +) }
             guard all.values.reduce(0, +) >= Self.loadMinimum else { return [:] }
             return all.reduce(into: [:]) { lines, load in
                 if let line = Self.line(of: load.key, &samples, source) { lines[line, default: 0] += load.value }
@@ -144,6 +173,7 @@ package final class FunctionProfile: Sendable {
 
     private static func line(of site: Site, _ samples: inout Samples, _ source: () -> SourceFile) -> Line? {
         switch site {
+        case .python: return nil
         case .body(let name, let line):
             return Line(function: "the function \(name)", position: "line \(line) of its body")
         case .offset(let offset):
@@ -182,13 +212,17 @@ extension FunctionProfile.Site {
         switch self {
         case .offset(let offset): String(offset)
         case .body(let name, let line): "\(line) \(name)"
+        case .python(let name): "0 \(name)"
         }
     }
 
     package init?(text: String) {
         let parts: [Substring] = text.split(separator: " ", maxSplits: 1)
         guard let number = parts.first.flatMap({ UInt32($0) }) else { return nil }
-        self = parts.count == 1 ? .offset(Int(number)) : .body(of: String(parts[1]), line: Int(number))
+        self =
+            parts.count == 1
+            ? .offset(Int(number))
+            : number == 0 ? .python(String(parts[1])) : .body(of: String(parts[1]), line: Int(number))
     }
 }
 

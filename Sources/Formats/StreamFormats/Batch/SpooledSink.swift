@@ -1,5 +1,5 @@
-internal import Columns
-internal import ConnectorKit
+package import Columns
+package import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import Locks
@@ -9,9 +9,9 @@ internal import TableKit
 /// A batch sink that keeps its parts in temporary files, and commits them as one delivery to a sink of messages.
 ///
 /// A part is a sequence of frames, each of which has two lengths of 4 bytes, followed by two fields of those lengths.
-final class SpooledSink: Sink {
+package final class SpooledSink: Sink {
     /// A function that appends the messages of some frames to a block.
-    typealias Decoder = ([(Bytes, Bytes)], OutputBlock) throws(QueryError) -> Void
+    package typealias Decoder = ([(Bytes, Bytes)], OutputBlock) throws(QueryError) -> Void
 
     private static let readBytes = 1 << 20
 
@@ -23,27 +23,27 @@ final class SpooledSink: Sink {
     private let makeDecoder: @Sendable () throws(QueryError) -> Decoder
     private let parts = Mutex<[String: Part]>([:])
 
-    init(_ base: any StreamSink, makeDecoder: @escaping @Sendable () throws(QueryError) -> Decoder) {
+    package init(_ base: any StreamSink, makeDecoder: @escaping @Sendable () throws(QueryError) -> Decoder) {
         self.base = base
         self.makeDecoder = makeDecoder
     }
 
-    var summary: String { self.base.summary }
+    package var summary: String { self.base.summary }
 
-    func prepare() throws(ConnectorError) {
+    package func prepare() throws(ConnectorError) {
         do { _ = try self.makeDecoder() } catch { throw ConnectorError(error) }
         try self.base.prepareStream()
     }
 
-    func abort() { self.parts.withLock { $0 = [:] } }
+    package func abort() { self.parts.withLock { $0 = [:] } }
 
-    func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) -> any SinkWriter {
+    package func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) -> any SinkWriter {
         let part = Part(partition: partition, attempt: attempt)
         self.parts.withLock { $0[part.token] = part }
         return part
     }
 
-    func commit(_ committed: [SinkPart]) throws(ConnectorError) {
+    package func commit(_ committed: [SinkPart]) throws(ConnectorError) {
         let tokens = committed.sorted { $0.partition < $1.partition }.map(\.token)
         let parts = self.parts.withLock { parts in tokens.compactMap { parts[$0] }.filter { $0.byteCount > 0 } }
         guard !parts.isEmpty else { return }

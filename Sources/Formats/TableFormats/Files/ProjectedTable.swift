@@ -36,6 +36,7 @@ final class ProjectedTable: Table {
 
     var summary: String { self.stored.summary }
     var canBeScannedAgain: Bool { self.stored.canBeScannedAgain }
+    var skipsErrors: Bool { self.stored.skipsErrors }
 
     var statistics: TableStatistics {
         var statistics = self.stored.statistics

@@ -1,7 +1,7 @@
-internal import Columns
+package import Columns
 
 /// An encoder that writes each row as a JSON object on its own line, optionally inside an array.
-final class JSONRowEncoder: TableEncoder {
+package final class JSONRowEncoder: TableEncoder {
     private let fields: [Field]
     private let isArray: Bool
 
@@ -14,7 +14,7 @@ final class JSONRowEncoder: TableEncoder {
     /// Creates an encoder.
     ///
     /// Names that differ only in case get numeric suffixes, unless `keepsNames` is set.
-    init(_ fields: [Field], isArray: Bool, keepsNames: Bool = false) {
+    package init(_ fields: [Field], isArray: Bool, keepsNames: Bool = false) {
         self.fields = fields
         self.isArray = isArray
         // Make the keys unique, because a reader would keep only one of several duplicates.
@@ -25,7 +25,7 @@ final class JSONRowEncoder: TableEncoder {
         }
     }
 
-    func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+    package func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
         let columns = try zip(batch.columns, self.fields).map { column, field throws(QueryError) in
             try TextConversion.json(column, field.type)
         }
@@ -60,7 +60,7 @@ final class JSONRowEncoder: TableEncoder {
         try self.text.drain(to: output)
     }
 
-    func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+    package func finish(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
         if self.isArray { self.text.reserveAndAppend(self.hasRows ? "\n]\n" : "[]\n") }
         try self.text.drain(to: output)
     }

@@ -86,6 +86,7 @@ final class TextTable: Table {
     var summary: String { self.input.summary }
     var statistics: TableStatistics { self.schema.statistics }
     var canBeScannedAgain: Bool { !self.input.skipsErrors }
+    var skipsErrors: Bool { self.input.skipsErrors }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         for column in request.columns {

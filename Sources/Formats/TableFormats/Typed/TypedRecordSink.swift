@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Platform
 internal import QueryEngine
 internal import TableKit
+internal import ObjectStorage
 
 /// A sink that converts the JSON lines of a FluentAI batch job to typed rows, and encodes them for another sink.
 struct TypedRecordSink: ForwardingSink {
@@ -33,7 +34,7 @@ struct TypedRecordSink: ForwardingSink {
         self.makeEncoder = { sink throws(QueryError) in
             guard let partitioning else { return try parts.encoders(for: parts.fields)() }
             let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
-            let directory = sink.summary.hasPrefix("s3://") ? LocalScratchSpace.standardDirectory : sink.summary
+            let directory = ObjectURL(sink.summary) != nil ? LocalScratchSpace.standardDirectory : sink.summary
             return partitioning.makeEncoder(OperatorContext(memory: memory, spill: TemporaryRuns(directory: directory)))
         }
     }

@@ -8,6 +8,7 @@ extension Lowering {
         "limit": "(limit 10)",
         "distinct": "(distinct) or (distinct KEY)",
         "columns": "(columns :id 'bigint :name 'text)",
+        "python": "(python \"file.py:function\" :on [:field] :as :result)",
     ]
 
     private mutating func refuseFlow<Result>(_ message: String, write usage: String, at range: SourceRange) -> Result? {
@@ -211,10 +212,35 @@ extension Lowering {
                 options.append(JobForm.Option(name: DataflowForm.typeOption(index), value: self.lower(column.value)))
             }
             return .columns(written.map(\.name), draft.addPart(options, at: node.range))
+        case ("python", 1...) where items[1].keywordName == nil: return self.lowerPython(items, at: node.range, &draft)
         default: break
         }
         guard !self.diagnostics.hasError(in: node.range) else { return nil }
         return self.refuseFlow("\(head) has missing or unexpected arguments", write: usage, at: node.range)
+    }
+
+    private mutating func lowerPython(
+        _ items: [SyntaxNode],
+        at range: SourceRange,
+        _ draft: inout DataflowDraft
+    ) -> DataflowForm.Step {
+        var options = [JobForm.Option(name: DataflowForm.targetOption, value: self.lower(items[1]))]
+        var arguments: DataflowForm.Key?
+        for option in self.optionPairs(items[2...], of: "python") {
+            if option.name == "on" {
+                arguments = self.lowerKey(option.value, of: ":on", &options)
+            } else if DataflowForm.pythonOptionNames.contains(option.name) {
+                options.append(JobForm.Option(name: option.name, value: self.lower(option.value)))
+            } else {
+                self.reportUnknownOption(
+                    option,
+                    of: "python",
+                    among: ["on"] + DataflowForm.pythonOptionNames.dropLast(),
+                    help: nil
+                )
+            }
+        }
+        return .python(arguments, draft.addPart(options, at: range))
     }
 
     private mutating func lowerCount(_ node: SyntaxNode, of form: String, _ options: inout [JobForm.Option]) {

@@ -175,7 +175,28 @@ extension JobOptionReader {
         case .distinct(let key, let part):
             self.step(part) { reader in .distinct(key.map { .init(group: reader.group($0, label: "distinct")) }) }
         case .columns(let names, let part): self.step(part) { .columns($0.columns(names)) }
+        case .python(let key, let part): self.step(part) { .python($0.pythonCall(on: key)) }
         }
+    }
+
+    private mutating func pythonCall(on key: DataflowForm.Key?) -> DataflowDefinition.PythonCall {
+        var texts: [String: String] = [:]
+        for name in [DataflowForm.targetOption] + DataflowForm.pythonOptionNames {
+            guard let value = self.values[name], value != .nil else { continue }
+            if value.optionText == nil, ["as", "returns"].contains(name) {
+                let help = name == "as" ? "write a keyword" : "write a SQL type such as \"STRUCT(tier TEXT)\""
+                self.report("option-type", ":\(name) cannot be \(value.sourceText)", help: help, option: name)
+            }
+            texts[name] = value.optionText ?? value.sourceText
+        }
+        return DataflowDefinition.PythonCall(
+            target: texts.removeValue(forKey: DataflowForm.targetOption) ?? "",
+            files: texts.removeValue(forKey: "code"),
+            arguments: key.map { .init(group: self.group($0, label: ":on")) },
+            field: texts.removeValue(forKey: "as"),
+            returns: texts.removeValue(forKey: "returns"),
+            options: texts
+        )
     }
 
     private mutating func step(

@@ -83,6 +83,23 @@ package struct DataflowDefinition: Sendable {
         /// A deduplication step that keeps one record per key or, if there is no key, one copy of each distinct record.
         case distinct(Key?)
         case columns([Column])
+        case python(PythonCall)
+    }
+
+    /// A call of a Python function for each record.
+    package struct PythonCall: Sendable {
+        package let target: String
+        package let files: String?
+
+        /// The arguments, or nil if the function receives the whole record.
+        package let arguments: Key?
+
+        /// The field that receives the result, or nil if the result replaces the record.
+        package let field: String?
+        package let returns: String?
+
+        /// The options that SQL's functions have too, as text.
+        package let options: [String: String]
     }
 
     /// Steps, keyed stages and an optional window, as in a `define-stream-processor`.

@@ -130,6 +130,10 @@ extension FieldCheck {
         case .distinct(let key, let part):
             self.enter(part, of: job)
             options = (0..<(key?.count ?? 0)).map(ProcessorForm.keyOption)
+        case .python(let key, let part):
+            self.enter(part, of: job)
+            for index in 0..<(key?.count ?? 0) { _ = self.shape(ofOption: ProcessorForm.keyOption(index), in: records) }
+            return Records()
         case .limit: break
         }
         for option in options { _ = self.shape(ofOption: option, in: records) }

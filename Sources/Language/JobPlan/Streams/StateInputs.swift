@@ -191,7 +191,15 @@ extension DataflowDefinition.Operation {
         case .limit(let count): return [.init("limit \(count)")]
         case .distinct(let key): return [.init("distinct")] + (key?.group.parts("key") ?? [])
         case .columns(let columns): return columns.map { .init("\($0.name) \($0.type.lowercased())") }
+        case .python(let call): return call.parts
         }
+    }
+}
+
+extension DataflowDefinition.PythonCall {
+    var parts: [StateInputs.Part] {
+        let text: String = [self.target, self.field, self.returns, self.files].map { $0 ?? "" }.joined(separator: " ")
+        return [.init(text)] + (self.arguments?.group.parts("on") ?? [])
     }
 }
 

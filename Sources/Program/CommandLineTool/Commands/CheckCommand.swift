@@ -65,6 +65,7 @@ struct CheckCommand: ToolCommand {
     var quiet = false
 
     @OptionGroup var query: QueryModeOption
+    @OptionGroup var interpreter: PythonOption
     @OptionGroup var address: ServerAddress
 
     func validate() throws {

@@ -42,7 +42,7 @@ struct FormatCommand: ToolCommand {
     }
 
     private func format(_ path: String, console: Console) throws(ProgramFileError) -> CommandStatus {
-        let source = try ProgramFile.read(path)
+        let source = try ProgramFile.readText(path)
         guard let bytes = QueryFile.isSQL(path) ? Self.format(queries: source, console) : Self.format(source, console)
         else { return .refused }
         guard path != ProgramFile.standardInput || self.check else {

@@ -182,6 +182,15 @@ struct NodeCommand: ToolCommand {
     )
     var lendS3Credentials = false
 
+    @Option(
+        help: ArgumentHelp(
+            "The interpreter for Python code, which lets jobs run any code as this user. (default: none)",
+            valueName: "path"
+        ),
+        completion: .file()
+    )
+    var python: String?
+
     @Flag(help: "Allow listening on non-loopback addresses without encryption.")
     var insecure = false
 
@@ -276,6 +285,7 @@ struct NodeCommand: ToolCommand {
         FailureTimeouts.setScale(self.timeoutScale)
         AvailableMemory.setBudget(self.memory)
         ConnectorCatalog.protectCredentials(lending: self.lendS3Credentials)
+        PythonInterpreter.restrict(to: self.python, onNode: self.listen)
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
         guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.httpAddress) else { return .refused }
         if self.insecure {

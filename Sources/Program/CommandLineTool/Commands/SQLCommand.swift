@@ -154,7 +154,12 @@ struct SQLCommand: ToolCommand {
             return .refused
         }
         if let text = self.statements, text != ProgramFile.standardInput {
-            return self.run([SourceFile(name: "<input>", text: text)], in: shell, console)
+            let source = SourceFile(name: "<input>", text: text)
+            return self.run(
+                [(try? ProgramFile.embeddingFiles(in: source, relativeTo: "")) ?? source],
+                in: shell,
+                console
+            )
         }
         let paths = self.file.isEmpty ? [ProgramFile.standardInput] : self.file
         // This cannot fail, because nothing has claimed standard input yet.

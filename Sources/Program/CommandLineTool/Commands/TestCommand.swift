@@ -41,6 +41,8 @@ struct TestCommand: ToolCommand {
     @Flag(help: "Replace the expected records with those that the jobs have written.")
     var accept = false
 
+    @OptionGroup var interpreter: PythonOption
+
     @Option(
         help: ArgumentHelp("Also write the results to this file as JUnit XML.", valueName: "file"),
         completion: .file()

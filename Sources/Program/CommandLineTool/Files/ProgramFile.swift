@@ -3,6 +3,9 @@ import FluentSyntax
 private import Glibc
 import PathCalls
 import Platform
+import Columns
+import PythonProcess
+import PythonProtocol
 
 /// Functions that read the program files specified by users.
 enum ProgramFile {
@@ -14,8 +17,29 @@ enum ProgramFile {
     /// The path that denotes standard input.
     static let standardInput = "-"
 
-    /// Reads the program at the given path, or from standard input if the path is ``standardInput``.
+    /// Reads a program, with the Python files that it names.
     static func read(_ path: String) throws(ProgramFileError) -> SourceFile {
+        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+        return try self.embeddingFiles(in: self.readText(path), relativeTo: folder)
+    }
+
+    /// Inserts the Python files that a program names.
+    ///
+    /// A missing file is reported where the program uses it.
+    static func embeddingFiles(in source: SourceFile, relativeTo folder: String) throws(ProgramFileError) -> SourceFile
+    {
+        let bytes = try EmbeddedFiles.inserting(into: source.bytes) { path throws(ProgramFileError) -> String? in
+            let full = path.hasPrefix("/") ? path : folder + path
+            guard PathCalls.isRegularFile(full) else { return nil }
+            do throws(PythonFailure) { return try PythonCode.files(at: full) } catch {
+                throw ProgramFileError(error.queryError(in: "reading the Python code of '\(source.name)'").description)
+            }
+        }
+        return bytes.count == source.bytes.count ? source : SourceFile(name: source.name, bytes: bytes)
+    }
+
+    /// Reads the program at the given path, or from standard input if the path is ``standardInput``.
+    static func readText(_ path: String) throws(ProgramFileError) -> SourceFile {
         if OperatingSystem.simulated != nil, let bytes = try? WholeFile.read(path, byteLimit: self.bytesLimit) {
             return SourceFile(name: path, bytes: bytes)
         }

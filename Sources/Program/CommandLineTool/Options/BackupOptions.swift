@@ -87,7 +87,7 @@ extension OptionValue {
     private static let urlBytesLimit = 768
 
     static func bucket(_ text: String) throws -> ObjectURL {
-        guard let url = ObjectURL(text), url.scheme == .s3, !url.bucket.isEmpty, !url.bucket.contains("@"),
+        guard let url = ObjectURL(text), !url.isWeb, !url.bucket.isEmpty, !url.bucket.contains("@"),
             text.utf8.count <= self.urlBytesLimit
         else {
             throw ValidationError("a URL must look like s3://bucket/prefix, in at most \(self.urlBytesLimit) bytes")

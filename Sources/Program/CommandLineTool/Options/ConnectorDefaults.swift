@@ -16,7 +16,7 @@ enum ConnectorDefaults {
     ]
 
     /// The prefixes of the settings whose names are checked when they are used.
-    private static let prefixes = ["iceberg.", "kafka.", "s3.", "secret."]
+    private static let prefixes = ["fsspec.", "iceberg.", "kafka.", "s3.", "secret."]
     private static let names = [
         "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
         "files.allow-partial", "files.assume-moved", "weir.keep-output-before", "weir.development-broker",

@@ -72,6 +72,8 @@ struct ResourceOptions: ParsableArguments {
     )
     var memory: Int64?
 
+    @OptionGroup var interpreter: PythonOption
+
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(

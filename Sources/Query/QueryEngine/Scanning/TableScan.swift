@@ -27,6 +27,9 @@ final class TableScan {
     /// The number of rows read, before filtering.
     private(set) var rowCount = 0
 
+    /// The number of rows that were skipped because a function raised an exception, or nil if none may be.
+    private(set) var skippedCount: Int64?
+
     /// Creates a scan.
     ///
     /// `keyFilters` is either empty or has one entry for each key filter in `step`.
@@ -71,6 +74,7 @@ final class TableScan {
             columnCount: request.columns.count
         )
         self.reader = try step.table.makeReader(for: request)
+        self.skippedCount = step.table.skipsErrors ? 0 : nil
         self.output = step.output
         self.next = links[0]
         self.shortcuts = step.shortcuts
@@ -113,13 +117,42 @@ final class TableScan {
         for (index, condition) in self.order.conditions.enumerated() where !condition.isRedundant {
             let batch = try self.decode(condition.columns, count: count)
             let passed: Selection
-            do { passed = try condition.select(batch) } catch { throw self.locate(error) }
+            do { passed = try self.select(condition, in: batch) } catch { throw self.locate(error) }
             guard passed.count > 0 else { return true }
             if passed.count < batch.count { self.narrow(to: passed, after: index) }
         }
         let batch = try self.decode(self.output, count: count)
-        do { try self.next.consume(batch) } catch { throw self.locate(error) }
+        do { try self.process(batch) { rows, _ throws(QueryError) in try self.next.consume(rows) } } catch {
+            throw self.locate(error)
+        }
         return true
+    }
+
+    private func select(_ condition: ScanCondition, in batch: ColumnBatch) throws(QueryError) -> Selection {
+        guard self.skippedCount != nil else { return try condition.select(batch) }
+        var passed = Selection(capacity: batch.count)
+        try self.process(batch) { rows, first throws(QueryError) in
+            let part: Selection = try condition.select(rows)
+            for index in 0..<part.count { passed.rows[passed.count + index] = part.rows[index] + UInt32(first) }
+            passed.count += part.count
+        }
+        return passed
+    }
+
+    /// Passes a batch to `body`, in parts with their first row if some rows must be skipped.
+    private func process(_ batch: ColumnBatch, _ body: (ColumnBatch, Int) throws(QueryError) -> Void) throws(QueryError)
+    {
+        guard let skipped = self.skippedCount else { return try body(batch, 0) }
+        // An error keeps its row only until an operator has passed rows on, after which they cannot be repeated.
+        let failures = try RowFailure.find(among: batch.count, tolerating: { $0.isSkippableInBatch && $0.row != nil }) {
+            part throws(QueryError) in
+            do throws(QueryError) { try body(part.count == batch.count ? batch : batch[part], part.lowerBound) } catch {
+                var error = error
+                error.row = error.row.map { $0 + part.lowerBound }
+                throw error
+            }
+        }
+        self.skippedCount = skipped + Int64(failures.count)
     }
 
     /// Applies the statistics and dictionaries of a new row group, and returns whether its rows must be read.

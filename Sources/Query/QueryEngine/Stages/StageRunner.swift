@@ -137,7 +137,10 @@ package final class StageRunner {
     package var input: (bytes: Int64, rows: Int64, rejected: Int64) {
         let rejected = self.transforms.reduce(0) { $0 + $1.kernel.rejectedCount }
         guard let scan = self.scan else { return (0, 0, rejected) }
-        return (scan.reader.consumedBytes, Int64(scan.rowCount), scan.reader.rejectedCount + rejected)
+        return (
+            scan.reader.consumedBytes, Int64(scan.rowCount),
+            scan.reader.rejectedCount + (scan.skippedCount ?? 0) + rejected
+        )
     }
 
     /// Opens a split, unless none of its rows are needed.

@@ -3,8 +3,10 @@ package import Expressions
 internal import QueryPlan
 package import SQLSyntax
 
-/// The declaration of a function whose body is a lambda, or an expression in SQL.
+/// The declaration of a function whose body is a lambda, an expression in SQL, or Python.
 package struct FunctionDefinition: Sendable {
+    package typealias Python = FunctionSyntax.Python
+
     package let name: String
     package let parameters: [Field]
     package let type: SQLType
@@ -13,6 +15,7 @@ package struct FunctionDefinition: Sendable {
     /// The dialect of a body in SQL, or nil for a lambda.
     package var dialect: Dialect?
     package var isStrict = false
+    package var python: Python?
 
     package init(_ syntax: FunctionSyntax, name: String, dialect: Dialect) {
         self.init(
@@ -22,6 +25,7 @@ package struct FunctionDefinition: Sendable {
             body: syntax.body
         )
         (self.dialect, self.isStrict) = (syntax.isSQL ? dialect : nil, syntax.isStrict)
+        self.python = syntax.python
     }
 
     package init(name: String, parameters: [Field], type: SQLType, body: String) {
@@ -36,7 +40,7 @@ package struct FunctionDefinition: Sendable {
 package struct UserFunction: Sendable {
     package let definition: FunctionDefinition
 
-    /// The lambda, or nil for a body in SQL, which each call expands.
+    /// The lambda or the Python function, or nil for a body in SQL, which each call expands.
     let code: ExternalFunction?
 
     package init(_ definition: FunctionDefinition, code: ExternalFunction?) {
@@ -109,6 +113,9 @@ extension Binder {
         guard let code = function.code else {
             let values = try converted.map { value throws(QueryError) in try self.reusable(value, scope) }
             return try self.expanded(function.definition, values, at: range)
+        }
+        guard function.definition.python == nil else {
+            return Expression(.external(code), converted, type: function.definition.type, at: range)
         }
         // A lambda exchanges nested values as JSON.
         let values = try converted.map { value throws(QueryError) in

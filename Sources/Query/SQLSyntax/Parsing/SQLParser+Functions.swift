@@ -23,6 +23,7 @@ extension SQLParser {
         }
         var function = FunctionSyntax(parameters: parameters, type: try type())
         var (language, bodyRange): (Name?, Range<Int>?) = (nil, nil)
+        var (python, optionsRange): (FunctionSyntax.Python, Range<Int>?) = (.init(), nil)
         while true {
             if language == nil, self.accept("language") {
                 language = try self.labelOrString()
@@ -37,28 +38,50 @@ extension SQLParser {
                 language = language ?? Name("sql", at: name.range)
             } else if self.accept("strict") || self.accept(words: "returns null on null input") {
                 function.isStrict = true
+            } else if self.isAt(anyOf: ["with", "code"]) {
+                optionsRange = self.current.range
+                try self.pythonClause(&python)
+            } else if self.accept("immutable") {
+                python.isImmutable = true
             } else if !self.acceptHint() {
                 break
             }
         }
         guard let language, let bodyRange else { throw self.incompleteFunction(language == nil ? "LANGUAGE" : "AS") }
-        guard language.key == "fluent" || language.key == "sql" else {
-            throw .unsupportedSyntax("LANGUAGE \(language.text)", Self.functionHelp, at: language.range)
+        guard ["fluent", "sql", "python"].contains(language.key) else {
+            let help =
+                language.key.contains("python") ? "write LANGUAGE python AS 'file.py:function'" : Self.functionHelp
+            throw .unsupportedSyntax("LANGUAGE \(language.text)", help, at: language.range)
         }
-        if let unsized, language.key == "sql" {
-            throw .unsupportedSyntax(
-                "NUMERIC without a precision in a function",
-                "write NUMERIC(38, 10) or DOUBLE",
-                at: unsized
-            )
+        function.python = language.key == "python" ? python : nil
+        if let optionsRange, function.python == nil {
+            throw .unsupportedSyntax("options in LANGUAGE \(language.text)", "remove them", at: optionsRange)
+        }
+        if let unsized, language.key != "fluent" {
+            let help: String = "write NUMERIC(38, 10) or DOUBLE"
+            throw .unsupportedSyntax("NUMERIC without a precision in a function", help, at: unsized)
         }
         (function.isSQL, function.bodyRange) = (language.key == "sql", bodyRange)
         return .createFunction(CreationSyntax(name: name, replaces: replaces, isOptional: false), function)
     }
 
+    /// Parses `WITH (name = value, …)` or `CODE 'files'`.
+    private func pythonClause(_ python: inout FunctionSyntax.Python) throws(QueryError) {
+        guard self.advance().matches("with") else {
+            guard self.current.kind == .string else { throw self.incompleteFunction("a string") }
+            return python.files = self.advance().text
+        }
+        _ = try self.parenthesised { () throws(QueryError) in
+            let name: Name = try self.labelOrString()
+            let value: String = self.accept("=") || self.accept("=>") ? self.advance().text : "true"
+            guard python.options.updateValue(value.lowercased(), forKey: name.key) != nil else { return }
+            throw QueryError("duplicate-name", "the option \(name.text) is set twice", at: name.range)
+        }
+    }
+
     /// Skips an attribute that is the default, or that Weir derives from the body.
     private func acceptHint() -> Bool {
-        ["immutable", "stable", "volatile"].contains { self.accept($0) } || self.accept("parallel", "safe")
+        ["stable", "volatile"].contains { self.accept($0) } || self.accept("parallel", "safe")
             || self.accept(words: "called on null input")
     }
 

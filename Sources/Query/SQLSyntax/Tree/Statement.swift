@@ -56,6 +56,19 @@ package struct FunctionSyntax: Sendable {
 
     /// Whether the result is NULL if any argument is.
     package var isStrict = false
+
+    /// The rest of the definition, or nil unless the language is Python.
+    package var python: Python?
+
+    package struct Python: Sendable {
+        package var isImmutable: Bool = false
+        package var options: [String: String] = [:]
+
+        /// The files that the command has embedded in the clause `CODE`.
+        package var files: String?
+
+        package init() {}
+    }
 }
 
 /// The body of `CREATE TABLE`.

@@ -1,4 +1,5 @@
 package import Columns
+internal import Expressions
 
 /// The rows of an updating result on which an expression has failed in one subtask.
 ///
@@ -72,33 +73,5 @@ package final class WithheldRows {
             try self.add(Failure(rowHash: hashes.values[found.row], error: found.error), weight: weight(found.row))
         }
         return Selection(kept)
-    }
-}
-
-/// A row of a batch on which an expression has failed.
-package struct RowFailure {
-    package let row: Int
-    package let error: QueryError
-
-    /// Finds the failing rows by bisection, which works even if `process` renumbers them.
-    ///
-    /// Each other row is part of exactly one successful call, and those calls are in row order.
-    package static func find(
-        among count: Int,
-        process: (Range<Int>) throws(QueryError) -> Void
-    ) throws(QueryError) -> [RowFailure] {
-        var (failures, parts) = ([RowFailure](), [0..<count])
-        while let part = parts.popLast() {
-            do { try process(part) } catch {
-                guard error.cause == .query else { throw error }
-                let middle = part.lowerBound + part.count / 2
-                if part.count == 1 {
-                    failures.append(RowFailure(row: middle, error: error))
-                } else {
-                    parts += [middle..<part.upperBound, part.lowerBound..<middle]
-                }
-            }
-        }
-        return failures
     }
 }

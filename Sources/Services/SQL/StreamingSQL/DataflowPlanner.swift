@@ -70,7 +70,9 @@ final class DataflowPlanner {
         self.query.stages += repeatElement(unused, count: query.firstStage - self.query.stages.count)
         for (position, table) in draft.inputs {
             let name =
-                draft.plan == nil ? "columns" : query.inputs.count == 1 ? "rows" : position == 0 ? "left" : "right"
+                table.pythonLabel != nil
+                ? "python"
+                : draft.plan == nil ? "columns" : query.inputs.count == 1 ? "rows" : position == 0 ? "left" : "right"
             let types = table.fields.map(\.type)
             let stage = StreamQuery.Stage(
                 name: "\(query.flow)/\(name)",
@@ -81,7 +83,7 @@ final class DataflowPlanner {
             )
             self.inputs[self.query.stages.count] = table
             self.labels[self.query.stages.count] = (
-                "make rows of " + table.fields.map(\.name).joined(separator: ", "), []
+                table.pythonLabel ?? "make rows of " + table.fields.map(\.name).joined(separator: ", "), []
             )
             self.query.stages.append(stage)
             plan.stages.append(
@@ -94,7 +96,7 @@ final class DataflowPlanner {
     private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
         let draft = try self.lowering.draft(query)
         var plan = self.addInputs(draft, of: query)
-        if draft.plan == nil, let stages = try self.addDifferences(after: query) {
+        if case .columns = query.operation, let stages = try self.addDifferences(after: query) {
             (plan.stages, plan.hasTime) = (plan.stages + stages, false)
             return plan
         }

@@ -86,12 +86,18 @@ struct PlannedStreamQuery: PlannedStream {
         }
         self.explained = ExplainedStream(
             name: draft.name,
-            plan: query.text,
+            plan: query.text + Self.guarantees(of: self.outputs, in: draft),
             operators: sources + stages,
             warnings: query.warnings,
             signatures: signatures,
             fingerprints: Self.fingerprints(of: query)
         )
+    }
+
+    private static func guarantees(of outputs: [QueryExtension.Output], in draft: StreamDraft) -> String {
+        zip(draft.outputs, outputs).compactMap { output, planned in
+            planned.destination?.guarantee.map { "sink \(output.name): \($0)\n" }
+        }.joined()
     }
 
     /// Returns the hashes of what computes each stage's state, apart from the contents of lookup tables.

@@ -80,7 +80,16 @@ final class BucketStreamSink: StreamSink, CapableSink {
 
     // MARK: Start
 
+    /// Refuses a store that could let a replaced run commit, because only the store can prevent that.
+    private func checkFencing() throws(ConnectorError) {
+        guard !self.folder.store.hasAtomicConditions else { return }
+        throw self.folder.refusal(
+            "a stream needs conditional writes, which fsspec does not have; use s3://, a local path or a batch job"
+        )
+    }
+
     func prepareStream() throws(ConnectorError) {
+        try self.checkFencing()
         if self.options.appends { return try self.prepareToAppend() }
         func obsolete(_ runs: [String]) throws(ConnectorError) -> [String] {
             let contents = try self.folder.contents(unfinished: runs)
@@ -138,6 +147,7 @@ final class BucketStreamSink: StreamSink, CapableSink {
     }
 
     func resumeStream(keeping texts: [String]) throws(ConnectorError) {
+        try self.checkFencing()
         try self.resume(self.folder.tokens(texts), suffix: "")
     }
 

@@ -66,6 +66,9 @@ struct TableFiles: Sendable {
         if condition: WriteCondition = .always
     ) throws(QueryError) -> Bool {
         let (store, key) = try self.locate(location)
+        guard condition == .always || store.hasAtomicConditions else {
+            throw QueryError("unsupported", "fsspec has no conditional writes", help: "use a catalog")
+        }
         do { _ = try store.put(key, bytes, if: condition).wait() } catch {
             guard error.objectFailure == .conflict, condition != .always else { throw QueryError(error) }
             return false

@@ -61,6 +61,12 @@ void weir_return_free_memory(void);
 int weir_make_pipe(int ends[2]);
 
 /*
+ * Starts a program whose descriptor 3 is connected to `channel`, and whose output goes to standard error. The kernel
+ * kills its process group when `lifeline` is closed. Returns 0 or an errno.
+ */
+int weir_start_attached(const char *path, char *const arguments[], int *identifier, int *channel, int *lifeline);
+
+/*
  * Starts a program with a NULL-terminated list of arguments. Returns 0 or an errno.
  *
  * The child inherits the environment plus `variable`, given as NAME=value. Its standard input and output are /dev/null,

@@ -111,6 +111,7 @@ extension DataflowLowering {
                 result.inputs.definitions["the column :\(column.name) of \(flow)"] = [.init(column.type.lowercased())]
             }
         }
+        if case .python(let call) = operation { result.inputs.add(lookup: Set(call.parts), as: "a Python function") }
         if case .sql = operation { result.hasWindowTime = false }
         result.timeLoss = plan.hasTime ? nil : result.timeLoss ?? flow
         guard plan.updates != nil else { return [result] }

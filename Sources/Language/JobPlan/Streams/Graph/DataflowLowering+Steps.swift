@@ -16,6 +16,7 @@ extension DataflowLowering {
                 self.requireTime(branches, for: "the type \(DataflowForm.eventTimeType)", at: step.range)
             }
             operation = .columns(columns)
+        case .python(let call): operation = .python(call)
         case .sort, .limit:
             let name = if case .sort = step.operation { "sort" } else { "limit" }
             return self.refuse(

@@ -9,6 +9,7 @@ package struct DataflowQuery {
         case distinct(DataflowDefinition.Key?)
         case top(DataflowDefinition.Top)
         case columns([DataflowDefinition.Column])
+        case python(DataflowDefinition.PythonCall)
     }
 
     package struct Input {

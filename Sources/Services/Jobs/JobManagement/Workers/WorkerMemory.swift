@@ -106,12 +106,18 @@ final class WorkerMemory: Sendable {
         self.wakeup.signal()
     }
 
+    /// Returns the memory of a process and of its Python processes, for which only a node that allows them searches.
+    private static func usedBytes(of process: Int32) -> Int64 {
+        let own: Int64 = ProcessUsage.anonymousBytesNow(of: process)
+        return PythonInterpreter.isChosen ? own + ProcessUsage.anonymousBytesOfChildren(of: process) : own
+    }
+
     /// Publishes new shares, and returns the time until the next measurement.
     private func measure(_ state: inout State) -> Duration {
         let words = state.words
         if let words { ClusterClock.write(to: words, at: MemoryBoard.clockPlace) }
         let workers = state.workers.sorted { $0.key < $1.key }.map { number, worker in
-            let usedBytes = worker.process.map { ProcessUsage.anonymousBytesNow(of: $0) } ?? 0
+            let usedBytes = worker.process.map(Self.usedBytes) ?? 0
             let isFixed = words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1
             return (number: number, job: worker.job, seat: worker.seat, usedBytes: usedBytes, isFixed: isFixed)
         }
@@ -121,7 +127,7 @@ final class WorkerMemory: Sendable {
             NodeMemory.Holder(name: "node", usedBytes: ProcessUsage.anonymousBytesNow()),
             NodeMemory.Holder(
                 name: "sql",
-                usedBytes: children.reduce(0) { $0 + ProcessUsage.anonymousBytesNow(of: $1) }
+                usedBytes: children.reduce(0) { $0 + Self.usedBytes(of: $1) }
             ),
         ]
         let decision = state.division.step(

@@ -69,7 +69,7 @@ struct SettingDefinition: Sendable {
 
     /// The prefixes of names that look like settings of Weir or Flink, but are only stored for the application.
     private static let misleadingPrefixes = [
-        "weir.", "kafka.", "s3.", "iceberg.", "postgres.", "registry.", "secret.", "state.", "sql-client.",
+        "weir.", "fsspec.", "kafka.", "s3.", "iceberg.", "postgres.", "registry.", "secret.", "state.", "sql-client.",
         "restart-strategy.", "taskmanager.", "jobmanager.",
     ]
     private static let units: [(name: String, milliseconds: Int)] = [

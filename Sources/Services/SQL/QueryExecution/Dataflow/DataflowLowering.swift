@@ -191,6 +191,13 @@ final class DataflowLowering {
         case .limit(let count): return Records(try self.encoded(input).limited(count: count), at: step.range)
         case .distinct(let key): return try self.distinct(input, by: key, at: step.range)
         case .columns(let columns): return try self.table(of: input, columns, at: step.range)
+        case .python(let call):
+            let step = try PythonStep(call, profile: self.environment.limits.warnings.profile, at: step.range)
+            let transform = PythonTransform(step, policy: self.policy, in: self.environment.program)
+            let rows = try self.plan(input, step.inputs)
+            let columns = transform.fields.map { self.identifiers.makeColumn($0.name, $0.type) }
+            let plan = Plan(.transform(transform, rows.columns.map(\.expression)), [rows], columns: columns)
+            return Records(.rows(self.withoutDeadLetters(plan), step.form), at: step.range)
         }
     }
 
@@ -239,6 +246,11 @@ final class DataflowLowering {
         case .rows(let input, let form): plan = try self.transform(input, form, function, outputs, of: records)
         case .stream(let make): return try make(outputs)
         }
+        return self.withoutDeadLetters(plan)
+    }
+
+    /// Separates the rows whose last column is a dead letter, if the job keeps those.
+    private func withoutDeadLetters(_ plan: Plan) -> Plan {
         guard case .deadLetter = self.onError else { return plan }
         let shared = self.identifiers.makeShared("checked records", plan, isMaterialised: true)
         let (good, bad) = (self.reference(to: shared), self.reference(to: shared))
@@ -302,21 +314,23 @@ final class DataflowLowering {
         code.fields.map { self.identifiers.makeColumn($0.name, $0.type) }
     }
 
+    private var policy: RecordCode.Policy {
+        switch self.onError {
+        case .fail: .fail
+        case .skip: .skip
+        case .deadLetter: .deadLetter
+        }
+    }
+
     private func code(
         _ program: CompiledProgram,
         _ outputs: [RecordOutput],
         at range: SourceRange
     ) throws(QueryError) -> RecordCode {
-        let policy: RecordCode.Policy =
-            switch self.onError {
-            case .fail: .fail
-            case .skip: .skip
-            case .deadLetter: .deadLetter
-            }
-        return RecordCode(
+        RecordCode(
             program: program,
             outputs: outputs,
-            policy: policy,
+            policy: self.policy,
             limits: self.environment.limits,
             tables: try self.environment.tables(program.tables),
             source: self.environment.program,
@@ -336,7 +350,7 @@ extension DataflowDefinition.Operation {
     fileprivate var determinesFields: Bool {
         switch self {
         case .group, .columns: true
-        case .records, .sort, .top, .limit, .distinct: false
+        case .records, .sort, .top, .limit, .distinct, .python: false
         }
     }
 }

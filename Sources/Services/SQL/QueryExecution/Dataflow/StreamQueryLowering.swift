@@ -13,7 +13,7 @@ internal import WorkerService
 package final class StreamQueryLowering {
     /// The logical form of one ``DataflowQuery``.
     package struct Draft {
-        /// The plan, or nil for a `columns` step, which passes its single input through.
+        /// The plan, or nil for the steps `columns` and `python`, which pass their single input through.
         package let plan: QueryPlan.LogicalPlan?
 
         /// The tables created for this query, each with the index of the query input that supplies its records.
@@ -67,6 +67,7 @@ package final class StreamQueryLowering {
         let records: DataflowLowering.Records
         switch query.operation {
         case .columns(let columns): return try self.table(columns, of: query)
+        case .python(let call): return try self.python(call, of: query)
         case .join(let join):
             let hasTime = join.interval != nil || query.inputs.contains(where: \.isLookup)
             let sides = [0, 1].map { self.records($0, of: query, withTime: hasTime) }
@@ -158,6 +159,14 @@ package final class StreamQueryLowering {
         }
         var result = self.result(RecordInput(outputs.flatMap(\.fields)))
         result.times = [EventTime(time ?? columns.count)]
+        return Draft(plan: nil, inputs: [(0, table)], result: result)
+    }
+
+    private func python(_ call: DataflowDefinition.PythonCall, of query: DataflowQuery) throws(QueryError) -> Draft {
+        let step = try PythonStep(call, profile: self.lowering.environment.limits.warnings.profile, at: query.range)
+        let table = RecordColumns(query.inputs[0], step.inputs, timeOutput: nil, self.lowering, python: step)
+        var result = self.result(step.form)
+        result.times = [EventTime(table.fields.count - 1)]
         return Draft(plan: nil, inputs: [(0, table)], result: result)
     }
 

@@ -16,16 +16,28 @@ package final class RecordColumns: StreamTable {
 
     /// The index of the output that holds the event time rather than a value from the record.
     fileprivate let timeOutput: Int
-    fileprivate let skipsErrors: Bool
+    package let skipsErrors: Bool
     fileprivate let recordBytesLimit: Int
 
+    /// The function whose result replaces the leading outputs.
+    fileprivate let python: PythonStep?
+    package var pythonLabel: String? { self.python.map { "call \($0.subject)" } }
+
     /// Creates the table, appending a column for the event time if `timeOutput` is nil.
-    init(_ input: DataflowQuery.Input, _ outputs: [RecordOutput], timeOutput: Int?, _ lowering: DataflowLowering) {
+    init(
+        _ input: DataflowQuery.Input,
+        _ outputs: [RecordOutput],
+        timeOutput: Int?,
+        _ lowering: DataflowLowering,
+        python: PythonStep? = nil
+    ) {
         let time = RecordValue.field("event-time", at: lowering.definition.range)
         self.outputs = outputs + (timeOutput == nil ? [RecordOutput(time, .sql(.timestamptz), for: ":time")] : [])
         self.timeOutput = timeOutput ?? outputs.count
         self.summary = input.name
-        self.fields = self.outputs.flatMap(\.fields)
+        self.python = python
+        let fields = self.outputs.flatMap(\.fields)
+        self.fields = python.map { [$0.result] + fields.suffix(2) } ?? fields
         self.skipsErrors = lowering.definition.settings.onError != .fail
         self.recordBytesLimit = lowering.environment.limits.memoryBytes
         var streaming = StreamProperties(name: input.name, isBounded: input.isBounded)
@@ -65,7 +77,7 @@ package final class RecordIntake {
         self.table = table
         self.stage = stage
         self.deadLetters = deadLetters
-        self.rows = RowBuilder(table.fields.map(\.type))
+        self.rows = RowBuilder(table.outputs.flatMap(\.fields).map(\.type))
         self.arena = Arena(limitBytes: table.recordBytesLimit)
     }
 
@@ -98,6 +110,21 @@ package final class RecordIntake {
         }
         if self.rows.count > 0 { batches.append(self.rows.take()) }
         return (batches, rejected)
+    }
+
+    /// Applies the table's Python function, if it has one, and also returns the records that it has skipped.
+    package func complete(_ batch: ColumnBatch) throws(QueryError) -> (rows: ColumnBatch, rejected: [RejectedRecord]) {
+        guard let step = self.table.python else { return (batch, []) }
+        let (rows, failed) = try step.apply(to: batch)
+        if !self.table.skipsErrors, let first = failed.first {
+            throw step.error(record: first.record, reason: first.reason)
+        }
+        let place = RecordPlace(resource: self.stage, offset: 0)
+        let rejected = failed.map {
+            RejectedRecord(place: place, bytes: $0.record, reason: $0.reason, range: step.range)
+        }
+        for record in rejected { self.deadLetters?.append(record) }
+        return (rows, rejected)
     }
 
     private func append(_ values: Value, time: Int64) throws(EvaluationError) {

@@ -71,6 +71,8 @@ enum RecordInput: Sendable {
     ///
     /// A nil result is dropped.
     case pair(Closure)
+    /// The encoded record in the second column, with the value of the first column as a field.
+    case assigned(String, SQLType)
 
     /// Creates a rule that builds a record with one field for each SQL column.
     init(_ fields: [Field]) { self = .fields(fields.map { ($0.name, .sql($0.type)) }) }
@@ -86,6 +88,21 @@ enum RecordInput: Sendable {
         case .pair:
             let left = try ValueDecoding.value.value(in: columns, from: 0, row: row, &arena)
             return (left, try ValueDecoding.value.value(in: columns, from: 1, row: row, &arena))
+        case .assigned(let name, let type):
+            let record = try ValueDecoding.value.value(in: columns, from: 1, row: row, &arena)
+            guard record.has(.map) else {
+                throw .typeMismatch(operation: ":as", expected: "a map", found: record.typeName)
+            }
+            let key = try arena.text(.keyword, name)
+            let isKey = { (other: Value) in
+                (other.has(.keyword) || other.has(.string)) && other.text.array.elementsEqual(name.utf8)
+            }
+            let place = (0..<record.count).first { isKey(record.pairs[2 * $0]) } ?? record.count
+            guard let pairs = arena.makeElements(2 * max(record.count, place + 1)) else { throw arena.exhaustion }
+            for index in 0..<2 * record.count { unsafe pairs.start[index] = record.pairs[index] }
+            if place == record.count { unsafe pairs.start[2 * place] = key }
+            unsafe pairs.start[2 * place + 1] = try columns[0].value(at: row, type, in: &arena)
+            return (Value(.map, of: pairs), .nil)
         case .fields(let fields):
             guard let pairs = arena.makeElements(2 * fields.count) else { throw arena.exhaustion }
             var position = 0

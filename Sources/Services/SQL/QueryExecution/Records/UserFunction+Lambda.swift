@@ -8,7 +8,13 @@ internal import SQLBinder
 
 extension UserFunction {
     /// Checks and compiles a user-defined function's lambda, reporting any errors at `range`.
-    init(compiling definition: FunctionDefinition, at range: Range<Int>?) throws(QueryError) {
+    ///
+    /// If `isImported` is true, a process checks the code of a Python function.
+    init(compiling definition: FunctionDefinition, isImported: Bool = false, at range: Range<Int>?) throws(QueryError) {
+        if let python = definition.python {
+            try self.init(definition, python: python, isImported: isImported, at: range)
+            return
+        }
         guard definition.dialect == nil else {
             self.init(definition, code: nil)
             return

@@ -145,6 +145,9 @@ final class StatementRun: StatementComponent {
         case .createView(let view): self.define(.view(view))
         case .createFunction(let function, let range):
             self.progress.isValidating = true
+            if function.python != nil, self.session.server?.isAdmin == false {
+                throw .needsAdmin(to: "define a Python function")
+            }
             self.session.catalog.functions[function.name] = try UserFunction(compiling: function, at: range)
         case .dropFunction(let name): self.session.catalog.functions[name] = nil
         case .setEnvironment(let environment, let dropped):

@@ -170,7 +170,7 @@ struct DefinitionBuilder: StatementComponent {
         case .createFunction:
             context.catalog.functions = [:]
             guard case .createFunction(let function, let range) = try context.bind(statement) else { return nil }
-            _ = try UserFunction(compiling: function, at: range)
+            _ = try UserFunction(compiling: function, isImported: self.session.options.offline == nil, at: range)
             object.definition.fields = function.parameters + [Field("result", function.type)]
             return nil
         case .stored(.createView(_, let columns, _, let query)):

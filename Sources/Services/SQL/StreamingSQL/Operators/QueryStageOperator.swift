@@ -10,6 +10,7 @@ internal import StreamOperators
 internal import StreamQuery
 internal import TableKit
 internal import WorkerService
+internal import Expressions
 
 /// One subtask of a query stage, which consists of an operator followed by its outgoing edges or its destination.
 final class QueryStageOperator: ExternalOperator, ClockedOperator {
@@ -109,8 +110,12 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         guard let intake else { throw .corrupt("the stage \(self.name) of a query received records instead of rows") }
         self.receivedCount += records.count
         let (batches, rejected) = try intake.convert(records)
-        self.requests += batches.map { .take(ChangeBatch($0), input: 0) }
         self.count(rejected)
+        for batch in batches {
+            let (rows, failed) = try self.errors.catching { () throws(QueryError) in try intake.complete(batch) }
+            if rows.count > 0 { self.requests.append(.take(ChangeBatch(rows), input: 0)) }
+            self.count(failed)
+        }
     }
 
     private func count(_ rejected: [RejectedRecord]) {
@@ -241,10 +246,9 @@ struct QueryErrors: Sendable {
     func connectorError(_ error: QueryError) -> ConnectorError {
         let domain: ConnectorError.Domain =
             error.cause == .query ? .user : error.cause == .readerGone ? .reader : .external
-        return ConnectorError(
-            domain,
-            retry: error.cause == .transient ? .after(.seconds(1)) : .never,
-            self.render(error)
-        ).with(error.fault)
+        // A function may crash on the same row again, so its restarts must be counted, unlike those of an outage.
+        let isOutage: Bool = error.cause == .transient && error.code != "python"
+        return ConnectorError(domain, retry: isOutage ? .after(.seconds(1)) : .never, self.render(error))
+            .with(error.fault)
     }
 }

@@ -41,6 +41,9 @@ struct WorkerPlan {
 
     private static let version: UInt8 = 1
 
+    /// The text in place of a function's dialect after which the rest of a Python function follows.
+    private static let pythonDialect: String = "python"
+
     /// The bit of the version byte that is set if each statement is followed by a ``WorkerBinding``.
     private static let bindingFlag: UInt8 = 0x40
 
@@ -178,8 +181,12 @@ struct WorkerPlan {
             writer.write(function.parameters) { field, writer in field.write(to: &writer) }
             Field(function.name, function.type).write(to: &writer)
             writer.write(function.body)
-            writer.write(function.dialect?.rawValue ?? "")
+            writer.write(function.python == nil ? function.dialect?.rawValue ?? "" : Self.pythonDialect)
             writer.write(function.isStrict)
+            guard let python = function.python else { return }
+            writer.write(python.isImmutable)
+            writer.write(python.files) { files, writer in writer.write(files) }
+            writer.write(python.options.sorted { $0.key < $1.key }.flatMap { [$0.key, $0.value] }) { $1.write($0) }
         }
         if hasBinding { WorkerBinding.write(member, definitions: statements.keys.sorted(), to: &writer) }
     }
@@ -233,7 +240,15 @@ struct WorkerPlan {
             type: result.type,
             body: try reader.readText()
         )
-        (function.dialect, function.isStrict) = (Dialect(rawValue: try reader.readText()), try reader.readFlag())
+        let dialect: String = try reader.readText()
+        (function.dialect, function.isStrict) = (Dialect(rawValue: dialect), try reader.readFlag())
+        guard dialect == Self.pythonDialect else { return function }
+        var python = FunctionDefinition.Python()
+        python.isImmutable = try reader.readFlag()
+        python.files = try reader.readOptional { reader throws(MessageError) in try reader.readText() }
+        let texts: [String] = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+        for index in stride(from: 1, to: texts.count, by: 2) { python.options[texts[index - 1]] = texts[index] }
+        function.python = python
         return function
     }
 

@@ -6,6 +6,7 @@ internal import QueryPlan
 internal import SQLBinder
 internal import StreamFormats
 internal import StreamQuery
+internal import SQLSyntax
 
 /// What the rows and the state of a materialized view depend on.
 ///
@@ -197,8 +198,10 @@ private final class PlanDescription {
         case .external(let function):
             if function.isDeterminedByName { self.hasTimes = true }
             if let stored = try? self.pinned[ObjectKey(.function, function.name)]?.function() {
-                let forms = Reader.read(SourceFile(name: "", text: stored.body)).forms
-                self.parts += [stored.parameters, stored.isStrict, forms.map(Self.text)]
+                let texts: [String] =
+                    stored.python.map { [stored.body, $0.files ?? "", $0.options["vectorized"] ?? ""] }
+                    ?? Reader.read(SourceFile(name: "", text: stored.body)).forms.map(Self.text)
+                self.parts += [stored.parameters, stored.isStrict, texts]
             } else if !function.isDeterminedByName {
                 self.isExact = false
             }
