@@ -46,7 +46,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: bench-postgres
 .PHONY: help setup test-broker build demo demo-live test verify lint layers test-jobs oracle fix fuzz bench flamegraph
-.PHONY: chaos-stream demo-stream bench-stream bench-kafka test-kafka
+.PHONY: chaos-stream demo-stream bench-stream bench-kafka bench-python test-kafka
 .PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual bench-scale soak
 .PHONY: simulate simulate-coverage mutants simulate-raft simulate-many mutants-raft
 .PHONY: new-connector new-job accept-jobs
@@ -57,8 +57,8 @@ help:            ## List the available commands
 setup:           ## Install the Debian packages that the build needs, and report a missing or outdated Swift
 	@scripts/setup
 
-test-broker:     ## Run setup, and install the Kafka, PostgreSQL and S3 servers and promtool for the tests
-	@scripts/setup --test-broker --postgres --s3 --alerts
+test-broker:     ## Run setup, and install the servers, Python packages and promtool for the tests
+	@scripts/setup --test-broker --postgres --s3 --alerts --python
 
 build: setup     ## Build the release binary, .build-release/release/weir
 	@$(BUILD) --product weir
@@ -256,6 +256,7 @@ lint: docs       ## Check the formatting and style of the Swift files, lint the 
 	scripts/lint-scripts
 	scripts/generate-message-codecs --check
 	scripts/generate-help-topics --check
+	scripts/generate-python-package --check
 	swift format lint --strict --recursive --parallel $(SWIFT_FILES)
 
 .PHONY: docs reference
@@ -292,7 +293,7 @@ verify:          ## Run the CI checks: make test, linters, 80 s of simulation, a
 # The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
 # The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
 REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
-	sql-process health separate-disks unusable-nodes tolerated-faults kept-output many-rounds)
+	python sql-process health separate-disks unusable-nodes tolerated-faults kept-output many-rounds)
 SERIAL_PARTS := connectors jobs soak
 PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
 	verify-life verify-compatibility check-sql-clients
@@ -356,6 +357,9 @@ verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-c
 verify-sql-process:
 	$(LONG_TESTS) -k SQLProcess
 
+verify-python:
+	$(LONG_TESTS) -k test_python_contract -k PythonPipeline
+
 verify-health:
 	$(LONG_TESTS) -k LongHealth
 
@@ -386,7 +390,7 @@ verify-simulation: simulator
 	$(SIMULATE_LIFE) --first $$(($(COMMIT_NUMBER) * 1000)) --seconds 60
 
 verify-binary: build test-broker sql-tools verify-life verify-compatibility
-	$(WEIR) test jobs
+	$(WEIR) test jobs --python $(CURDIR)/.build/python/bin/python
 	scripts/test-jobs $(WEIR) --quick
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|combined-.*|tpch|tpcds' --seeds 6-7
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog,@$(SKIP_UPGRADE))
@@ -603,6 +607,10 @@ check-aging: build ## Check that a node's disk and memory level off during 20,00
 bench-kafka: build test-broker ## Benchmark the throughput and latency of Kafka-to-Kafka streams (FILTER=latency selects rows)
 	@scripts/setup --bench --kafka-client
 	.build/kafka-client/bin/python scripts/bench-kafka $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
+bench-python: build test-broker ## Benchmark Python functions and sources against DuckDB, Bytewax and ADBC (FILTER=plain selects rows)
+	@scripts/setup --bench-python
+	.build/bench-python/bin/python scripts/bench-python $(WEIR) --filter '$(FILTER)'
 
 bench: build     ## Benchmark Weir against the reference programs (FILTER=word-count selects rows)
 	@scripts/setup --bench
