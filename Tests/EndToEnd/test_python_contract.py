@@ -73,6 +73,17 @@ class MariaDBContract(WithClass, contract.Contract):
         self.assertNotIn("overwrite", messages("exact"))
         self.assertEqual(self.server.query("SELECT count(*) FROM exact"), [("3",)])
 
+    def test_a_value_that_the_table_would_round_is_refused(self):
+        self.server.query("CREATE TABLE narrow (n INT, d DECIMAL(9, 2), day DATE, at DATETIME)")
+        for column, lossy, exact in [("n DOUBLE", "2.7", "2"), ("d DOUBLE", "1.239", "0.1"),
+                                     ("day TIMESTAMP", "'2026-01-02 03:00:00'", "'2026-01-02'"),
+                                     ("at TIMESTAMP", "'2026-01-02 03:00:00.5'", "'2026-01-02 03:00:00'")]:
+            with self.subTest(column):
+                insert = self.declared("narrow", f"({column})") + "INSERT INTO t VALUES (%s)"
+
+                self.assertIn("would round", self.command("sql", insert % lossy, statuses=(1,)).stderr)
+                self.command("sql", insert % exact)
+
     def test_unsigned_integers_bits_and_json_are_read(self):
         self.server.query("CREATE TABLE kinds (n BIGINT UNSIGNED, b BIT, j JSON); INSERT INTO kinds VALUES (~0, 1, '[1, 2]')")
 

@@ -113,6 +113,13 @@ class PythonTables(python_tools.WithPython):
         self.assertIn("no such column", self.error(database("(other TEXT)") + "FROM t"))
         self.assertIn("an integer cannot be read as TIMESTAMP", self.error(database("(n TIMESTAMP)") + "FROM t"))
 
+    def test_a_float_is_read_as_a_decimal_only_if_it_fits(self):
+        with sqlite3.connect(self.directory / "shop.db") as connection:
+            connection.execute("INSERT INTO t VALUES ('a', 1.239)")
+
+        self.assertIn("more than 2 decimal places", self.error(database("(n DECIMAL(9, 2))") + "FROM t"))
+        self.assertEqual(self.rows(database("(n DECIMAL(9, 3))") + "FROM t"), ["1.239"])
+
     def test_an_upsert_into_delta_does_not_truncate(self):
         table = "CREATE TABLE t (k INT PRIMARY KEY, n %s) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake');"
         self.weir("sql", table % "BIGINT" + "INSERT INTO t VALUES (1, 5)")

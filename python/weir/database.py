@@ -3,8 +3,10 @@
 import contextlib
 import datetime
 import decimal
+import fractions
 import importlib
 import json
+import math
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -50,10 +52,23 @@ def declared(column: pa.Array, kind: pa.DataType) -> pa.Array:
     if pa.types.is_integer(column.type) and pa.types.is_temporal(kind):
         raise UsageError(f"an integer cannot be read as {sql_type(kind)}; declare the column as BIGINT, and convert it")
     converted = column.cast(kind)
+    if pa.types.is_floating(column.type) and pa.types.is_decimal(kind) and converted.cast(pa.string()).cast(column.type) != column:
+        raise UsageError(f"a number has more than {kind.scale} decimal places; declare the column as DOUBLE")
     if pa.types.is_timestamp(column.type) and not pa.types.is_timestamp(kind) and kind != pa.string():
         if not pa.types.is_date(kind) or converted.cast(column.type) != column:
             raise UsageError(f"a timestamp cannot be read as {sql_type(kind)}; declare the column as TIMESTAMP")
     return converted
+
+
+def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
+    """Returns whether MySQL would round a value in a column with the given type and decimal places, even in its strict mode."""
+    if isinstance(value, datetime.datetime) and kind == "date":
+        return value.time() != datetime.time()
+    if isinstance(value, datetime.datetime | datetime.time):
+        return scale is not None and value.microsecond % 10 ** (6 - min(scale, 6)) != 0
+    if isinstance(value, float | decimal.Decimal) and scale is not None:
+        return bool(fractions.Fraction(str(value)) * 10**scale % 1) if math.isfinite(value) else False
+    return False
 
 
 class Database:
@@ -78,6 +93,8 @@ class Database:
         with self.classifying():
             self.connection = self.driver.connect(*arguments, **options)
         self.is_checked = False
+        # The type and the decimal places of each column of a table of MySQL.
+        self.scales: dict[str, tuple[str, int | None]] = {}
         if self.dialect == "mysql":
             # Otherwise the server may cut a value that does not fit, and shift times by its zone.
             self.execute("SET time_zone = '+00:00', sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')")
@@ -169,8 +186,10 @@ class Database:
         for index, columns in indexes.items():
             if key and columns & written and not key <= columns:
                 raise UsageError(f"a conflict in the unique index {index} of {self.name} would overwrite another row; drop that index")
-        query = f"SELECT column_name, collation_name FROM information_schema.columns {place}"
-        for column, collation in self.execute(query, "".join(database), name)[0]:
+        described = "column_name, collation_name, data_type, COALESCE(numeric_scale, datetime_precision)"
+        query = f"SELECT {described} FROM information_schema.columns {place}"
+        for column, collation, kind, scale in self.execute(query, "".join(database), name)[0]:
+            self.scales[column.lower()] = (kind, scale if scale is None else int(scale))
             if column.lower() in key and collation and not collation.endswith(("nopad_bin", "0900_bin")):
                 print(f"warning: the key {column} of {self.name} has the collation {collation}, so distinct keys may overwrite each other; "
                       "use utf8mb4_nopad_bin in MariaDB, or utf8mb4_0900_bin in MySQL", file=sys.stderr)
@@ -178,6 +197,11 @@ class Database:
 
     def apply(self, text: str, batch: pa.RecordBatch) -> None:
         self.check_table()
+        for name, column in zip(batch.schema.names, batch.columns, strict=True):
+            is_fractional = pa.types.is_floating(column.type) or pa.types.is_decimal(column.type) or pa.types.is_temporal(column.type)
+            for value in column.to_pylist() if is_fractional and name.lower() in self.scales else []:
+                if loses_digits(value, *self.scales[name.lower()]):
+                    raise UsageError(f"the column {name} of {self.name} would round {value}; round it in the query, or alter the column")
         with self.classifying(), contextlib.closing(self.connection.cursor()) as cursor:
             cursor.executemany(self.statement(text), batch if self.is_adbc else list(zip(*map(self.values, batch.columns), strict=True)))
 
