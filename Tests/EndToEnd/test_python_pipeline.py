@@ -30,8 +30,21 @@ def fragile(marker, x):
         os.remove(marker)
         os.abort()
     return x
+def killed(marker, x):
+    if os.path.exists(marker):
+        os.remove(marker)
+        os.kill(os.getpid(), 9)
+    return x
+def wrong(marker, x): raise ValueError("wrong row")
 def double(x): return 2 * x
 def slow(x): time.sleep(0.001); return x
+class Crashing:
+    def __init__(self, *_): pass
+    def read(self, split, position):
+        os.kill(os.getpid(), 9)
+        yield
+    def write(self, batch): os.kill(os.getpid(), 9)
+    def flush(self): pass
 """
 
 
@@ -109,6 +122,47 @@ class PythonOnNodes(harness.WithCluster):
         marker.touch()
         self.weir("submit", self.write("client/fragile.sql", script("batch", False)), "--wait")
         self.assertEqual((output("batch"), marker.exists()), ([1, 2], False))
+
+    def submit_stream(self, function, marker):
+        rows = self.write(f"{function}.jsonl", '{"x": 1}\n')
+        script = f"""CREATE FUNCTION f(m TEXT, x INT) RETURNS INT LANGUAGE python AS 'code.py:{function}';
+            CREATE TABLE s (x INT) WITH (path = '{rows}', follow = true);
+            COPY (SELECT f('{marker}', x) AS x FROM s) TO '{self.directory / function}' (FORMAT json);"""
+        return self.weir("submit", self.write(f"client/{function}.sql", script), "--checkpoint-interval=2s", check=False)
+
+    def newest_job(self):
+        return max(json.loads(self.weir("jobs", "--json").stdout), key=lambda job: job["submittedAt"])
+
+    def test_a_stream_restarts_if_a_child_is_killed_before_its_first_checkpoint(self):
+        marker = self.write("kill", "")
+
+        self.submit_stream("killed", marker)
+        self.addCleanup(self.cancel, self.newest_job()["id"])
+
+        serving.eventually(lambda: list(self.directory.glob("killed/part-*")), "the stream has restarted")
+        self.assertEqual([json.loads(part.read_text()) for part in self.directory.glob("killed/part-*")], [{"x": 1}])
+        self.assertIn("signal 9", self.newest_job()["restarts"]["reasons"][0]["reason"])
+
+    def test_an_exception_before_the_first_checkpoint_fails_the_job_without_a_restart(self):
+        self.submit_stream("wrong", "")
+
+        serving.eventually(lambda: self.newest_job()["state"] == "failed", "the job has failed")
+        self.assertFalse(self.newest_job().get("restarts"))
+
+    def test_a_class_that_always_crashes_uses_up_the_restarts(self):
+        rows = self.write("sunk.jsonl", '{"x": 1}\n')
+        table = "CREATE TABLE c (x INT) WITH (connector = 'python', class = 'code.py:Crashing'"
+        scripts = {
+            "source": f"{table}, follow = true); COPY (FROM c) TO '{self.directory / 'never'}' (FORMAT json);",
+            "sink": f"{table}); CREATE TABLE s (x INT) WITH (path = '{rows}', follow = true); INSERT INTO c SELECT x FROM s;",
+        }
+        for name, script in scripts.items():
+            with self.subTest(name):
+                self.weir("submit", self.write(f"client/{name}.sql", script), "--restarts=2", "--checkpoint-interval=200ms", check=False)
+                self.addCleanup(self.cancel, self.newest_job()["id"])
+
+                serving.eventually(lambda: self.newest_job()["state"] == "failed", "the job has failed")
+                self.assertGreaterEqual((job := self.newest_job()).get("restarts", {}).get("count", 0), 2, job)
 
     def test_a_stored_function_is_imported_when_it_is_created(self):
         self.assertIn("does not define none", self.sql("CREATE FUNCTION f() RETURNS INT LANGUAGE python AS 'code.py:none'", check=False))

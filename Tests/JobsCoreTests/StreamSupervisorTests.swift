@@ -194,6 +194,20 @@ import Testing
     }
 
     @Test(arguments: [true, false])
+    func `a lost child restarts a first start unless the job replaces another`(failsFast: Bool) throws {
+        var supervisor = StreamSupervisor(job: 1, checkpoints: [])
+        supervisor.failsFast = failsFast
+        _ = supervisor.step(.tick(now: 0))
+        let order = try #require(Self.commands(supervisor.step(.present([Self.nodes[0]]))).first)
+        _ = supervisor.step(.copied(order.number, problem: nil))
+
+        let effects = supervisor.step(.programEnded(incarnation: 1, .failed, detail: "killed", fault: .childLost))
+
+        #expect(effects.contains(.end(.failed, detail: "killed")) == failsFast)
+        #expect(Self.commands(effects).isEmpty == failsFast)
+    }
+
+    @Test(arguments: [true, false])
     func `a refusal to resume ends the job without a restart`(exitsFirst: Bool) throws {
         var supervisor = try Self.running()
         let notice = try #require(ProgramNotice(parsing: ProgramNotice.refusal("no sink").text))

@@ -7,6 +7,8 @@ package enum JobFault: String, Sendable, Codable {
     case undecodable
     /// A process or a node was lost, and the program itself did not fail.
     case interrupted
+    /// A child process that runs the user's code has crashed, hung or sent a malformed reply.
+    case childLost = "child-lost"
     /// The program has failed for another reason, or for one that only a later release knows.
     case other
 

@@ -44,9 +44,9 @@ package final class PythonChild: @unchecked Sendable {
         let modules: [JSONValue.Member] = PythonPackage.files.map { .init($0.path, .string($0.text)) }
         let start = JSONValue(["package": .object(modules), "files": .string(code.files)])
         do { _ = try self.request(start, timeoutMilliseconds: Self.loadingMilliseconds) } catch {
-            guard error.kind == .transient else { throw error }
+            guard error.isProcessLost else { throw error }
             let help: String = "check that '\(self.interpreter)'\(Self.place) is Python 3.11 or later"
-            throw PythonFailure(.transient, error.message, help: help)
+            throw .lost(error.message, help: help)
         }
     }
 
@@ -129,10 +129,10 @@ package final class PythonChild: @unchecked Sendable {
         case .cancelled: return PythonFailure(.cancelled, "the job was cancelled")
         case .closed:
             let help: String = "look for a crash in a native package, or for a lack of memory"
-            return PythonFailure(.transient, "its Python process\(Self.place) \(ending)", help: help)
+            return .lost("its Python process\(Self.place) \(ending)", help: help)
         case .silent:
             let message: String = "its Python process\(Self.place) did not respond in time, and was killed"
-            return PythonFailure(.transient, message, help: "raise the option timeout if a call may take that long")
+            return .lost(message, help: "raise the option timeout if a call may take that long")
         }
     }
 }

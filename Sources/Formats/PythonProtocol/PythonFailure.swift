@@ -19,18 +19,28 @@ package struct PythonFailure: Error, Hashable, Sendable {
     package var message: String
     package var help: String
 
+    /// Whether the process has crashed, hung or sent malformed data, as opposed to reporting the failure itself.
+    package private(set) var isProcessLost: Bool = false
+
     package init(_ kind: Kind, _ message: String, help: String = "") {
         (self.kind, self.message, self.help) = (kind, message, help)
     }
 
+    package static func lost(_ message: String, help: String = "") -> PythonFailure {
+        var failure = PythonFailure(.transient, message, help: help)
+        failure.isProcessLost = true
+        return failure
+    }
+
     package static func malformed(_ problem: String) -> PythonFailure {
-        PythonFailure(.transient, "its Python process sent malformed data: \(problem)")
+        .lost("its Python process sent malformed data: \(problem)")
     }
 
     /// Returns the error of a query, which no policy for rows can skip.
     package func queryError(in subject: String) -> QueryError {
         guard self.kind != .cancelled else { return .cancelled }
-        let cause: QueryError.Cause = self.kind == .transient ? .transient : .permanent
+        let cause: QueryError.Cause =
+            self.isProcessLost ? .childLost : self.kind == .transient ? .transient : .permanent
         return QueryError("python", "\(subject) failed: \(self.message)", help: self.help, cause: cause)
     }
 }

@@ -5,19 +5,24 @@ package import CoreTypes
 extension ConnectorError {
     package init(_ error: QueryError) {
         let domain: Domain = error.cause == .query ? .user : .external
-        self.init(domain, retry: error.cause == .transient ? .after(.seconds(1)) : .never, error.description)
+        self.init(domain, retry: error.isRetryable ? .after(.seconds(1)) : .never, error.description)
         self = self.with(error.fault)
     }
 }
 
 extension QueryError {
-    package var fault: JobFault { self.code == "unavailable-value" ? .needsSnapshot : .other }
+    package var fault: JobFault {
+        self.cause == .childLost ? .childLost : self.code == "unavailable-value" ? .needsSnapshot : .other
+    }
+
+    package var isRetryable: Bool { self.cause == .transient || self.cause == .childLost }
 
     /// Converts a connector error, rewriting its hint in SQL terms.
     package init(_ error: ConnectorError) {
         let cause: Cause =
             switch (error.domain, error.retry) {
             case (.reader, _): .readerGone
+            case _ where error.fault == .childLost: .childLost
             case (_, .after): .transient
             case (.user, _): .query
             default: .permanent

@@ -5,6 +5,10 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
         case query
         /// A transient failure of the machine or an external system, which a retry may fix.
         case transient
+        /// A child process has crashed, hung or sent a malformed reply.
+        ///
+        /// A retry may fix it, but the child may also crash on the same row again, so the retries must be limited.
+        case childLost
         /// A permanent failure of the machine or an external system, such as a full disk.
         case permanent
         /// The consumer has closed the output.

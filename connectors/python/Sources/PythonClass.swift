@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import CoreTypes
 internal import PythonProcess
 internal import PythonProtocol
 internal import Locks
@@ -89,7 +90,9 @@ struct PythonClass: Sendable {
     func connectorError(_ failure: PythonFailure) -> ConnectorError {
         let message: String = failure.queryError(in: self.subject).description
         return failure.kind == .transient || failure.kind == .cancelled
-            ? ConnectorError(.external, retry: .after(.seconds(1)), message)
+            ? ConnectorError(.external, retry: .after(.seconds(1)), message).with(
+                failure.isProcessLost ? .childLost : .other
+            )
             : ConnectorError(.user, retry: .never, message)
     }
 }

@@ -26,7 +26,8 @@ struct SQLProblem: Error {
         case "53000", "53300": (429, "Too Many Requests")
         case "08006", "53100", "53200", "57P03": (503, "Service Unavailable")
         case "08007": (504, "Gateway Timeout")
-        default: self.error.cause == .transient ? (503, "Service Unavailable") : (400, "Bad Request")
+        default:
+            [.transient, .childLost].contains(self.error.cause) ? (503, "Service Unavailable") : (400, "Bad Request")
         }
     }
 

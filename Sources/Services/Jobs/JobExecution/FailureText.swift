@@ -142,5 +142,7 @@ extension JobFailure {
 
 extension ConnectorError {
     /// Whether an external system is unavailable, so that a stream should wait for it.
-    package var isOutage: Bool { self.domain == .external && self.retry != .never }
+    ///
+    /// A child process may crash on the same row again, so the restarts that it causes must be counted.
+    package var isOutage: Bool { self.domain == .external && self.retry != .never && self.fault != .childLost }
 }

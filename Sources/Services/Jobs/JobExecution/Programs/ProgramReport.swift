@@ -14,6 +14,9 @@ package final class ProgramReport: RunObserver {
         var topLevelFailure: String?
         var outage: String?
 
+        /// The cause of a failure outside the jobs.
+        var fault = JobFault.other
+
         /// The latest warnings in the log.
         var warnings: [String] = []
 
@@ -85,6 +88,8 @@ package final class ProgramReport: RunObserver {
     package func topLevelFailed(_ reason: String) { self.state.withLock { $0.topLevelFailure = reason } }
 
     package func foundOutage(_ cause: String) { self.state.withLock { $0.outage = cause } }
+
+    package func lostChild() { self.state.withLock { $0.fault = .childLost } }
 
     /// The refusal or outage that has made the program fail, or the outage that delays the planning of a job.
     package var notice: ProgramNotice? {
@@ -180,7 +185,7 @@ package final class ProgramReport: RunObserver {
     /// To fit the limit, it first omits the stages and the files, then omits the output lines and truncates the failure message, and
     /// finally omits the jobs.
     package func text(failure: String?, limit: Int) -> String {
-        let (summaries, lines, logged) = self.state.withLock { ($0.jobs, $0.lines, $0.warnings) }
+        let (summaries, lines, logged, fault) = self.state.withLock { ($0.jobs, $0.lines, $0.warnings, $0.fault) }
         let notes = summaries.contains { $0.stream != nil } ? [] : logged.map { HealthWarning(.other, .note, $0) }
         let health = JobHealth(summaries.flatMap(\.health.warnings) + self.inputWarnings + notes).abridged(to: .max)
         let jobs = summaries.map(Self.document)
@@ -202,7 +207,7 @@ package final class ProgramReport: RunObserver {
         let now = SystemWallClock().millisecondsSince1970
         for var candidate in candidates {
             candidate.endedAt = now
-            if failure != nil { candidate.fault = summaries.first { $0.state == .failed }?.fault ?? .other }
+            if failure != nil { candidate.fault = summaries.first { $0.state == .failed }?.fault ?? fault }
             candidate.health = failure.map { JobHealth([.init(.failed, .problem, $0)]).abridged(to: 1) } ?? health
             guard let data = try? encoder.encode(candidate), data.count <= limit else { continue }
             return String(decoding: data, as: UTF8.self)

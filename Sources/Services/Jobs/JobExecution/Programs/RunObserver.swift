@@ -29,6 +29,9 @@ package protocol RunObserver: AnyObject, Sendable {
     /// Reports that a job could not be planned, because an external system is unavailable.
     func foundOutage(_ cause: String)
 
+    /// Reports that the program fails outside its jobs, because it has lost a child process.
+    func lostChild()
+
     /// Receives a line from `println`.
     ///
     /// The line has no terminator and may not be valid UTF-8.
@@ -46,6 +49,7 @@ extension RunObserver {
     package func actorsRun(_ types: [String]) {}
     package func topLevelEvaluated() {}
     package func foundOutage(_ cause: String) {}
+    package func lostChild() {}
     package func topLevelFailed(_ reason: String) {}
 }
 

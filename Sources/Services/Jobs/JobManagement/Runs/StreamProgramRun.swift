@@ -473,7 +473,8 @@ final class StreamProgramRun: ManagedRun {
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):
-            self.enqueue(.programEnded(incarnation: incarnation, JobCatalog.Job.State(state), detail: detail))
+            let fault = ProgramResult(json: detail)?.fault
+            self.enqueue(.programEnded(incarnation: incarnation, .init(state), detail: detail, fault: fault))
         case .request(let number, let worker, let address, let token):
             self.members.request(
                 number,

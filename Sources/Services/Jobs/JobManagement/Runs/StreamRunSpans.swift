@@ -41,7 +41,7 @@ struct StreamRunSpans {
             )
         case .workerEnded(let incarnation, let how, _) where self.isNewest(incarnation):
             self.endWorker(failure: "it \(how)")
-        case .programEnded(let incarnation, let state, _) where self.isNewest(incarnation):
+        case .programEnded(let incarnation, let state, _, _) where self.isNewest(incarnation):
             self.endWorker(failure: state == .failed ? "the program failed" : nil)
         default: break
         }

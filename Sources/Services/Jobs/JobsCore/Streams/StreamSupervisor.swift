@@ -36,7 +36,7 @@ package struct StreamSupervisor: Sendable {
         /// The nodes to avoid, the nodes of the additional workers that could run elsewhere, and all current faults.
         case avoid([ReplicaID: NodeFault], members: [ReplicaID], faults: [NodeFault])
         /// The program has ended.
-        case programEnded(incarnation: Int, JobCatalog.Job.State, detail: String)
+        case programEnded(incarnation: Int, JobCatalog.Job.State, detail: String, fault: JobFault? = nil)
         case noticed(ProgramNotice, incarnation: Int)
         case stopRequested
     }
@@ -217,7 +217,8 @@ package struct StreamSupervisor: Sendable {
         case .avoid(let avoided, let members, let faults):
             self.avoided = avoided
             return self.leaveAvoidedNodes(members, faults: faults) + self.follow(self.replicator.avoid(faults))
-        case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
+        case .programEnded(let incarnation, let state, let detail, let fault):
+            return self.ended(incarnation, state, detail, fault: fault)
         case .noticed(let notice, let incarnation): return incarnation == self.incarnation ? self.apply(notice) : []
         case .stopRequested: return self.requestStop()
         }
@@ -240,10 +241,22 @@ package struct StreamSupervisor: Sendable {
         self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1 && !self.hasLostMember
     }
 
+    /// Returns whether a failure ends the job without a restart.
+    private func isPermanent(_ fault: JobFault?) -> Bool {
+        // A lost child does not show that the program is wrong, but a replacement must let its predecessor resume.
+        let isRetried = fault == .childLost && !self.failsFast
+        return self.refusal != nil || self.isFirstStart && !isRetried
+    }
+
     /// Handles the end of the program, which may be reported after the exit of its worker.
-    private mutating func ended(_ incarnation: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
+    private mutating func ended(
+        _ incarnation: Int,
+        _ state: JobCatalog.Job.State,
+        _ detail: String,
+        fault: JobFault? = nil
+    ) -> [Effect] {
         guard incarnation == self.incarnation else { return [] }
-        if state == .failed, self.refusal == nil, !self.isFirstStart, self.stoppingSince == nil {
+        if state == .failed, !self.isPermanent(fault), self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
             if self.hasOutage, let pause = self.budget.pause(after: .outage) {
                 self.replicator.abandon()

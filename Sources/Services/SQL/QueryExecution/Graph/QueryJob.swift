@@ -237,7 +237,7 @@ extension JobFailure {
         let cause: Cause =
             switch error.cause {
             case .query: .userError
-            case .transient, .cancelled: .transient
+            case .transient, .childLost, .cancelled: .transient
             case .permanent: .permanent
             case .readerGone: .readerGone
             }

@@ -40,9 +40,10 @@ final class StatementRun: StatementComponent {
         switch error.cause {
         case .cancelled: return .cancelled
         case .readerGone: return .readerGone
-        case .query, .transient, .permanent:
+        case .query, .transient, .childLost, .permanent:
             self.ledger.warnOfCommits()
             let (offset, isRefusal) = (self.progress.offset, self.progress.isValidating)
+            if error.cause == .childLost { self.session.observer.lostChild() }
             if error.cause == .transient {
                 self.session.observer.foundOutage(self.text.failure(error, at: offset).text)
             }

@@ -246,9 +246,11 @@ struct QueryErrors: Sendable {
     func connectorError(_ error: QueryError) -> ConnectorError {
         let domain: ConnectorError.Domain =
             error.cause == .query ? .user : error.cause == .readerGone ? .reader : .external
-        // A function may crash on the same row again, so its restarts must be counted, unlike those of an outage.
-        let isOutage: Bool = error.cause == .transient && error.code != "python"
-        return ConnectorError(domain, retry: isOutage ? .after(.seconds(1)) : .never, self.render(error))
-            .with(error.fault)
+        return ConnectorError(
+            domain,
+            retry: error.cause == .transient ? .after(.seconds(1)) : .never,
+            self.render(error)
+        )
+        .with(error.fault)
     }
 }

@@ -138,7 +138,8 @@ struct StreamQueryRunner: StatementComponent {
         }
         let driver: RestartingStream
         do { driver = RestartingStream(try make(1), note: warn, make: make) } catch {
-            throw QueryError("job-failed", error.message, cause: error.isOutage ? .transient : .query)
+            let cause: QueryError.Cause = error.fault == .childLost ? .childLost : error.isOutage ? .transient : .query
+            throw QueryError("job-failed", error.message, cause: cause)
         }
         observer.jobStarted(name) { driver.snapshot() }
         let summary = self.cancellation.running(driver.run) { driver.cancel() }
