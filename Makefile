@@ -40,6 +40,8 @@ BUILD := scripts/swift-build -c release --scratch-path $(OUTPUT)
 WEIR := $(OUTPUT)/release/weir
 SIMULATE := $(OUTPUT)/release/simulate
 SIMULATE_LIFE := scripts/simulate-life $(OUTPUT)/release/simulatelife
+# The first simulated life cycle that calls Python (`LifePlan.pythonSeeds`).
+PYTHON_SEED := 2000000000
 # Unlike a line with $(MAKE), a line with this variable does not run under `make -n`.
 SUBMAKE := $(MAKE) --no-print-directory
 
@@ -383,6 +385,7 @@ verify-simulated-lives: simulator
 	$(SIMULATE_LIFE) --shape rounds --seeds 40
 	$(SIMULATE_LIFE) --seeds 40 --twice
 	$(SIMULATE_LIFE) --first 40 --seeds 500
+	$(SIMULATE_LIFE) --first $(PYTHON_SEED) --seeds 40
 
 # Each commit has its own range of seeds, and a rerun starts with the same seeds.
 verify-simulation: simulator
@@ -561,8 +564,9 @@ simulate: simulator ## Simulate SEEDS=500 life cycles of streams and views from 
 	$(SIMULATE_LIFE) $(LIFE_OPTIONS) $(if $(EVENTS),--events $(EVENTS)) \
 		$(if $(call given,SEEDS),--seeds $(SEEDS),$(if $(call given,SEED),--show))
 
-mutants: simulator ## Restore twelve corrected faults of streams and views, and require that 1,000 seeds find ten (FAULT=COMMIT selects one)
+mutants: simulator ## Restore thirteen corrected faults of streams and views, and require that the seeds find eleven (FAULT=COMMIT selects one)
 	$(SIMULATE_LIFE) $(LIFE_OPTIONS) --seeds 1000 --mutants 10
+	$(SIMULATE_LIFE) $(LIFE_OPTIONS) --first $(PYTHON_SEED) --seeds 100 --mutants 1
 
 simulate-coverage: setup ## Measure which lines of the life cycle's shells SEEDS=60 simulated life cycles reach
 	WEIR_BUILD=test WEIR_COVERAGE=1 scripts/swift-build -c release --scratch-path .build-coverage --product simulatelife

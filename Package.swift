@@ -250,7 +250,7 @@ let formats: [Target] = [
         "Formats/PythonProcess",
         [
             "Columns", "ConnectorKit", "Encodings", "Environment", "FluentSyntax", "Locks", "PathCalls", "Platform",
-            "PythonProtocol", "Units", "WireFormat",
+            "PythonProtocol", "SimulationSwitch", "Units", "WireFormat",
         ],
         isCold: true
     ),

@@ -72,6 +72,18 @@ class Streams(unittest.TestCase):
     test_a_recreated_output_is_reported = scenario(COUNT, "recreateOutput")
 
 
+class PythonChildren(unittest.TestCase):
+    JOB = "job sql copy topic topic 1"
+
+    test_a_child_that_is_lost_while_it_loads_restarts_the_stream = scenario(JOB, "loseChildAtLoad", logs="its Python process")
+    test_a_child_of_any_worker_may_be_lost_before_the_first_checkpoint = scenario(
+        "job sql count topic topic 3", "loseChildAtFirstCall", logs="its Python process")
+    test_faults_repeat_no_row = scenario(
+        "local sql copy topic topic 1", "crashChild", "hangChild", "malformedReply", "killChildren", logs="did not respond in time")
+    test_a_child_that_always_crashes_fails_its_job = scenario(JOB, "crashChildAlways", "crashNewChildAlways")
+    test_a_definite_error_fails_the_first_start = scenario(JOB, "submitWrongPython")
+
+
 class Rounds(unittest.TestCase):
     test_a_restart_repeats_no_round_and_counts_each_record_once = scenario(
         "rounds fl count topic bucket 2", "batch-committed+batch-committed")

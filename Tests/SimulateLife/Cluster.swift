@@ -113,6 +113,7 @@ final class Cluster {
             var arguments = ["node", "--data", "/data", "--insecure", "--memory", "4GiB"]
             arguments += ["--listen", "\(machine.host):7401", "--http", "\(machine.host):\(Self.httpPort)"]
             if hasBackups { arguments += ["--backup-to", Self.backups] }
+            if self.world.plan.callsPython { arguments += ["--python", "python3"] }
             guard machine === first else { return arguments + ["--join", "\(first.host):7401"] }
             return arguments + (self.hosts.isOld ? [Self.oldRelease] : [])
         }

@@ -19,6 +19,9 @@ extension ClusterStreams {
         case .endSplit: self.endSplit(&random)
         case .pauseNodes: self.pauseNodes(under: job, &random)
         case .fenceLate: self.fenceLate()
+        case .crashChildAlways: self.crashChildAlways(&random)
+        case .crashNewChildAlways: self.crashNewChildAlways(&random)
+        case .submitWrongPython: self.submitWrongPython()
         case .recreateOutput:
             self.life.hasEnded = true
             self.last.recreateOutput()

@@ -77,7 +77,7 @@ final class ClusterStreams: Pipeline {
                 job.result?.health?.warnings.contains(where: { $0.kind == .failed }) != false
             else { self.world.violate("a failed job names its cause", job.json) }
             self.world.note("\(job.id) has failed: \(failure)")
-            let failureCount = job.restarts?.reasons.filter(\.isFailure).reduce(0) { $0 + $1.count } ?? 0
+            let failureCount = Self.failureCount(of: job)
             let isRefusal = program.sinkName != "o"
             if !isRefusal, failureCount > 0, job.restarts?.count ?? 0 < 7 {
                 self.world.violate("a job uses its restarts before it fails", job.json)

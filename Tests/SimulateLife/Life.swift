@@ -33,6 +33,7 @@ final class Life {
     let hosts: Hosts
     let faults: Faults
     let feed: Feed
+    let children: ModelChildren
 
     /// Whether an experiment has stopped the pipeline for good.
     var hasEnded = false
@@ -56,11 +57,22 @@ final class Life {
         self.hosts = Hosts(world)
         self.faults = Faults(self.hosts)
         self.feed = Feed(world)
+        self.children = ModelChildren(world)
     }
 
     func start() {
+        for event in self.world.plan.events where EventKind.startFaults.contains(event.kind) {
+            var random = self.begin(event)
+            _ = self.children.perform(event.kind, &random)
+        }
         self.pipeline.deploy()
         self.expectProgress()
+        if self.world.plan.callsPython, self.world.reached.contains("failure of a job") {
+            self.world.violate(
+                "a stream restarts if it loses a child before its first checkpoint",
+                "its job has failed"
+            )
+        }
         self.world.spawn {
             while !self.hasEnded {
                 self.pipeline.observe()
@@ -81,6 +93,7 @@ final class Life {
         }
         for join in joins { join() }
         self.faults.disarm()
+        self.children.armed = []
         self.world.note("the faults have ended")
         self.expectRecovery()
         if self.hosts.isMixed {
@@ -103,6 +116,12 @@ final class Life {
         }
     }
 
+    /// Waits until the armed faults of Python processes have struck.
+    func expectChildFaults() {
+        guard !self.children.armed.isEmpty else { return }
+        self.world.expect("a scenario reaches its faults") { self.children.armed.first.map { "\($0)" } }
+    }
+
     func expectRecovery() {
         self.expectProgress()
         self.world.expect("the warnings and files of ended problems disappear", problem: self.pipeline.leftover)
@@ -115,7 +134,9 @@ final class Life {
     }
 
     func perform(_ event: Event) {
+        guard !EventKind.startFaults.contains(event.kind) else { return }
         var random = self.begin(event)
+        if self.children.perform(event.kind, &random) { return }
         if self.faults.perform(event.kind, &random) { return }
         switch event.kind {
         case .addPartition: self.feed.addPartition(to: "in")

@@ -31,7 +31,7 @@ struct LifeCommand: ParsableCommand {
     @Flag(help: "Print every turn of a thread.")
     var trace = false
 
-    @Flag(help: "Print the restorable faults and everything that many seeds must reach.")
+    @Flag(help: "Print the restorable faults and everything that many seeds from this one must reach.")
     var list = false
 
     /// The real time after which a thread that keeps its turn is considered stuck.
@@ -41,13 +41,7 @@ struct LifeCommand: ParsableCommand {
     private static let turnLimit = 20_000_000
 
     func run() throws {
-        if self.list {
-            let goals =
-                Faults.failpoints.map { "kill at \($0.rawValue)" } + EventKind.allCases.map { "event \($0)" } + [
-                    "old formats"
-                ]
-            return World.write(["faults": RestoredFault.allCases.map { "\($0.rawValue) \($0)" }, "goals": goals].json)
-        }
+        if self.list { return self.printCatalogue() }
         guard ProcessEnvironment.value("SWIFT_DETERMINISTIC_HASHING") == "1" else {
             throw ValidationError("a seed is reproducible only with SWIFT_DETERMINISTIC_HASHING=1")
         }
@@ -63,6 +57,15 @@ struct LifeCommand: ParsableCommand {
         Self.watch(world.kernel.scheduler)
         if self.pipeline != nil { Scenario(Life(world)).run(self.steps) }
         Life(world).run()
+    }
+
+    /// Prints the faults and the goals of the seeds with Python, or of those without it.
+    private func printCatalogue() {
+        let isPython = LifePlan.pythonSeeds.contains(self.seed)
+        let faults = RestoredFault.allCases.filter { ($0 == .childLostBeforeCheckpoint) == isPython }
+        var goals = isPython ? [] : Faults.failpoints.map { "kill at \($0.rawValue)" } + ["old formats"]
+        goals += EventKind.allCases.filter { $0.needsPython == isPython }.map { "event \($0)" }
+        World.write(["faults": faults.map { "\($0.rawValue) \($0)" }, "goals": goals].json)
     }
 
     /// Starts a thread outside the simulation that aborts it, with the stacks of its threads, if it is stuck.

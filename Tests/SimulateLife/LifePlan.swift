@@ -6,6 +6,10 @@ enum EventKind: String, CaseIterable {
     case killWorker, killAtStart, killAtFailpoint, freezeWorker, slowWorker, cutPower, fillDisk, outage, loseResponses
     case killNode, stopNode, restartAll, freezeNode, isolateNode, breakLink, loseRoute, slowNetwork, damageBlob
     case scarceMemory, killSQLProcess, upgrade
+    case killChildren, crashChild, hangChild, malformedReply
+
+    // Faults that are armed before the pipeline is deployed, so that they precede its first checkpoint.
+    case loseChildAtLoad, loseChildAtFirstCall
 
     // Changes in the external systems.
     case addPartition, blockPartition, expireInput, addField, moveOutput, loseSlot
@@ -17,9 +21,16 @@ enum EventKind: String, CaseIterable {
     case watchOutage, restartInOutage, watchRestart, crowdMemory, restoreBackup, relaxSink, renameSink, runReports
     case lastingBrokenLink, lastingFullDisk, lastingLostRoute, drainNode, loseMember
     case slowClock, endSplit, fenceLate, pauseNodes
+    case crashChildAlways, crashNewChildAlways, submitWrongPython
 
     // Experiments after which a pipeline does not continue.
     case badRecord, expireUnread, recreateInput, recreateOutput, cancelInRestart, exchangeColumns, rebuildExpired
+
+    static let childFaults: [Self] = [.killChildren, .crashChild, .hangChild, .malformedReply]
+    static let startFaults: [Self] = [.loseChildAtLoad, .loseChildAtFirstCall]
+    static let childExperiments: [Self] = [.crashChildAlways, .crashNewChildAlways, .submitWrongPython]
+
+    var needsPython: Bool { (Self.childFaults + Self.startFaults + Self.childExperiments).contains(self) }
 }
 
 struct Event: CustomStringConvertible {
@@ -59,6 +70,9 @@ struct LifePlan: CustomStringConvertible {
 
     /// Whether a FluentAI count is emitted by clock timers, and a FluentAI window uses `accumulate`.
     let isCustom: Bool
+
+    /// Whether the last stream passes its IDs through a Python function.
+    let callsPython: Bool
     let preemptionPerMille: Int
     let timerMilliseconds: Int64
     var events: [Event] = []
@@ -69,13 +83,17 @@ struct LifePlan: CustomStringConvertible {
     /// The first seed with ``isCustom``, which is far above the usual seeds so that they keep their programs.
     private static let firstCustomSeed: UInt64 = 1_000_000_000
 
+    /// The seeds with ``callsPython``, which have their own range for the same reason.
+    static let pythonSeeds: Range<UInt64> = 2_000_000_000..<2_001_000_000
+
     init(seed: UInt64, shape: Shape?) {
+        self.callsPython = Self.pythonSeeds.contains(seed) && shape != .views && shape != .rounds
         self.isCustom = seed >= Self.firstCustomSeed && seed.isMultiple(of: 2)
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
-        let shape = shape ?? chosen
+        let shape = shape ?? (self.callsPython && chosen == .views ? .job : chosen)
         self.shape = shape
-        self.language = shape == .views ? .sql : shape == .rounds ? .fl : random.pick([.fl, .sql])
+        self.language = shape == .views || self.callsPython ? .sql : shape == .rounds ? .fl : random.pick([.fl, .sql])
         self.operation = shape == .views ? .count : shape == .chain ? .window : random.pick([.copy, .count, .window])
         self.source = shape == .views && random.chance(percent: 60) ? .database : .topic
         let isUpdating = self.language == .sql && self.operation == .count
@@ -88,6 +106,28 @@ struct LifePlan: CustomStringConvertible {
         self.preemptionPerMille = random.pick([0, 2, 10])
         self.timerMilliseconds = random.pick([0, 25, 25, 50, 50, 50, 50, 50])
         self.chooseEvents(&random)
+        if self.callsPython { self.addChildEvents(&random) }
+    }
+
+    private mutating func addChildEvents(_ random: inout SplitMix64) {
+        // The previous release has no Python.
+        self.events.removeAll { $0.kind == .upgrade }
+        let end = self.events.compactMap(\.time).max() ?? 0
+        var added: [(kind: EventKind, time: Int?)] = (0..<random.next(in: 2..<7)).map { _ in
+            (random.pick(EventKind.childFaults), random.next(in: 0..<end + 1))
+        }
+        added += EventKind.startFaults.filter { _ in random.chance(percent: 50) }.map { ($0, 0) }
+        if self.shape == .job, random.chance(percent: 60) {
+            added.append((random.pick(EventKind.childExperiments), nil))
+        }
+        // These experiments come first, because the pipeline may not continue after the others.
+        let first = self.events.count
+        self.events.insert(
+            contentsOf: added.enumerated().map {
+                Event(number: first + $0, kind: $1.kind, time: $1.time, seed: random.next())
+            },
+            at: self.events.firstIndex { $0.time == nil } ?? first
+        )
     }
 
     private mutating func chooseEvents(_ random: inout SplitMix64) {
@@ -169,6 +209,7 @@ struct LifePlan: CustomStringConvertible {
         "\(self.shape) in \(self.language): \(self.operation) from a \(self.source) to a \(self.sink), "
             + "workers \(self.workerCount), nodes \(self.nodeCount), "
             + "interval \(self.intervalMilliseconds.map { "\($0) ms" } ?? "default")"
+            + (self.callsPython ? ", Python" : "")
     }
 }
 

@@ -27,6 +27,7 @@ struct Scenario {
                     self.world.reached.contains("kill at \(point)") ? nil : point
                 }
             }
+            self.life.expectChildFaults()
             if !self.life.hasEnded { self.life.expectRecovery() }
             self.world.reached.insert("step \(step)")
         }
@@ -107,6 +108,7 @@ extension LifePlan {
         self.preemptionPerMille = 2
         self.timerMilliseconds = 50
         let kinds = steps.flatMap { $0.split(separator: "+") }.compactMap { EventKind(rawValue: String($0)) }
+        self.callsPython = kinds.contains(where: \.needsPython)
         self.skipsErrors = kinds.contains(.cancelInRestart)
         self.events = kinds.enumerated().map { Event(number: $0, kind: $1, time: nil, seed: 0) }
     }

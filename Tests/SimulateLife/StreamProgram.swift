@@ -17,6 +17,10 @@ final class StreamProgram {
 
     /// Whether a window also has the count `m`, which each replacement adds or removes.
     var hasSecondCount = false
+
+    /// The Python function through which a SQL program passes its IDs.
+    var function: String?
+    static let identity = "identity"
     private var assumesMoved = false
     private let world: World
     private var decoded: [[UInt8]: Row] = [:]
@@ -36,6 +40,7 @@ final class StreamProgram {
         self.outputs = [output]
         self.workerCount = world.plan.workerCount
         self.world = world
+        self.function = world.plan.callsPython && name == "main" ? Self.identity : nil
         let count = world.kernel.scheduler.random.next(in: 1..<5)
         world.broker.change { $0.create(output, partitions: count) }
     }
@@ -130,15 +135,23 @@ final class StreamProgram {
 
     private var sql: String {
         let delay = self.inputs == ["mid"] ? " - INTERVAL '2 s'" : ""
+        let id = self.function == nil ? "id" : "modelled(id)"
+        let definition = self.function.map {
+            """
+            CREATE FUNCTION modelled(x BIGINT) RETURNS BIGINT LANGUAGE python IMMUTABLE
+              WITH (timeout = '1 s') AS 'model:\($0)';
+
+            """
+        }
         let (columns, query) =
             switch self.operation {
-            case .copy: ("id BIGINT, k TEXT, ts BIGINT, v BIGINT", "SELECT id, k, ts, v FROM i")
-            case .count: ("k TEXT PRIMARY KEY, n BIGINT, s BIGINT", "SELECT k, count(*), sum(id) FROM i GROUP BY k")
+            case .copy: ("id BIGINT, k TEXT, ts BIGINT, v BIGINT", "SELECT \(id), k, ts, v FROM i")
+            case .count: ("k TEXT PRIMARY KEY, n BIGINT, s BIGINT", "SELECT k, count(*), sum(\(id)) FROM i GROUP BY k")
             case .window:
                 (
                     #"k TEXT, "window-start" BIGINT, n BIGINT, s BIGINT\#(self.hasSecondCount ? ", m BIGINT" : "")"#,
                     """
-                    SELECT k, epoch_ms(window_start), count(*), sum(id)\(self.hasSecondCount ? ", count(id)" : "")
+                    SELECT k, epoch_ms(window_start), count(*), sum(\(id))\(self.hasSecondCount ? ", count(id)" : "")
                     FROM tumble(i, t, INTERVAL '\(Feed.windowSeconds)' SECOND) GROUP BY k, window_start, window_end
                     """
                 )
@@ -151,7 +164,7 @@ final class StreamProgram {
                 "connector = 'model-topic', topic = '\(self.output)', format = 'json', exactly_once = \(self.isExactlyOnce)"
             }
         return """
-            CREATE TABLE i (id BIGINT, k TEXT, ts BIGINT, v BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t\(delay))
+            \(definition ?? "")CREATE TABLE i (id BIGINT, k TEXT, ts BIGINT, v BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t\(delay))
               WITH (connector = 'model-topic', topic = '\(self.inputs.joined(separator: ";"))', format = 'json'
                 \(self.world.plan.skipsErrors ? ", on_error = 'skip'" : ""));
             CREATE TABLE \(self.sinkName) (\(columns)) WITH (\(sink));

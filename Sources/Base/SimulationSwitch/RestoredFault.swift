@@ -26,6 +26,8 @@ package enum RestoredFault: String, CaseIterable, Sendable {
     case slotOutlivesSecret = "41b695cb"
     /// A captured table advances at a barrier only after input, so a view can show half of a transaction.
     case halfVisibleTransaction = "e879962b"
+    /// A stream fails without a restart if it loses a Python process before its first checkpoint.
+    case childLostBeforeCheckpoint = "5c958512"
 
     package var isActive: Bool { SimulationSwitch.simulator?.restoredFault == self }
 }

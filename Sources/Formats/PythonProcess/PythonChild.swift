@@ -20,7 +20,7 @@ package final class PythonChild: @unchecked Sendable {
     ]
 
     private let interpreter: String
-    private let process: AttachedProcess
+    private let process: any PythonTransport
 
     /// Whether the process is waiting for a request, as opposed to dead or in an unknown state.
     private var isIdle: Bool = true
@@ -34,7 +34,7 @@ package final class PythonChild: @unchecked Sendable {
     package init(_ code: PythonCode, isInterrupted: @escaping @Sendable () -> Bool = { false }) throws(PythonFailure) {
         (self.interpreter, self.isInterrupted) = (try Self.allowedInterpreter(), isInterrupted)
         do {
-            self.process = try AttachedProcess(self.interpreter, arguments: ["-u", "-c", PythonPackage.bootstrap])
+            self.process = try PythonLauncher.start(self.interpreter)
         } catch {
             let help: String =
                 "install Python 3.11 or later with the package pyarrow\(Self.place), or name another "

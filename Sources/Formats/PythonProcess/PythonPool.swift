@@ -1,5 +1,6 @@
 internal import Locks
 package import PythonProtocol
+internal import SimulationSwitch
 
 /// The idle processes of one set of files, which end when nothing refers to their pool any more.
 ///
@@ -9,7 +10,11 @@ package final class PythonPool: Sendable {
         weak var pool: PythonPool?
     }
 
-    private static let pools = Mutex<[String: Reference]>([:])
+    private final class Registry: Sendable {
+        let pools = Mutex<[String: Reference]>([:])
+    }
+
+    private static let registry = ProcessLocal { Registry() }
 
     private let code: PythonCode
     private let idle = Mutex<[PythonChild]>([])
@@ -18,7 +23,7 @@ package final class PythonPool: Sendable {
 
     /// Returns the pool that all functions with the same files use.
     static func shared(for code: PythonCode) -> PythonPool {
-        self.pools.withLock { pools in
+        self.registry.value.pools.withLock { pools in
             if let pool = pools[code.files]?.pool { return pool }
             let pool = PythonPool(code)
             pools = pools.filter { $0.value.pool != nil }

@@ -244,7 +244,7 @@ package struct StreamSupervisor: Sendable {
     /// Returns whether a failure ends the job without a restart.
     private func isPermanent(_ fault: JobFault?) -> Bool {
         // A lost child does not show that the program is wrong, but a replacement must let its predecessor resume.
-        let isRetried = fault == .childLost && !self.failsFast
+        let isRetried = fault == .childLost && !self.failsFast && !RestoredFault.childLostBeforeCheckpoint.isActive
         return self.refusal != nil || self.isFirstStart && !isRetried
     }
 
