@@ -232,6 +232,19 @@ class OtherJobs(WithHosts):
         self.assertEqual(self.sql(f"SELECT count(*), sum(day), count(DISTINCT code) FROM '{self.local}/{self.name}'"),
                          ["210000,420000,70000"])
 
+    def test_streams_follow_the_parquet_files_of_all_nodes(self):
+        for number in (1, 2, 3):
+            folder = self.append(number, f"day={number}/_empty", "").parent
+            text = f"COPY (SELECT n * 3 + {number} AS n FROM range(5000) AS t(n)) TO '{folder}/rows.parquet'"
+            subprocess.run([WEIR, "sql", text], check=True, capture_output=True, timeout=WAIT_SECONDS)
+        query = """CREATE TABLE t (n INT, day INT) WITH (path = '{input}', format = 'parquet', follow = true);
+          COPY (FROM t WHERE (n - day) % 3 = 0) TO '{output}' (FORMAT json)"""
+
+        self.start(query, "", "sql", *OFTEN)
+        self.start(COPY.replace("'json {options}", "'parquet :follow true"), "", "copy", *OFTEN)
+
+        eventually(lambda: self.numbers("sql") == self.numbers("copy") == list(range(1, 15_001)), "all rows arrive once")
+
     def test_a_view_follows_all_nodes_and_a_refresh_includes_them(self):
         for number in (1, 2):
             self.append(number, "app.log", f'{{"n": {number}}}\n')

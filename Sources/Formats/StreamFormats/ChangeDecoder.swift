@@ -47,7 +47,7 @@ package final class ChangeDecoder {
     /// The size in bytes at which a batch of records is closed even if it has fewer than the maximum number of rows.
     static let batchBytes = 1 << 20
 
-    /// The decoder of records, or nil if the blocks come from a ``TableBatchSource``, whose offsets count rows.
+    /// The decoder of records, or nil if each block or message is an encoded batch, whose offsets count rows.
     private let decoding: RecordDecoding?
     private let storages: [Storage]
     private var folders: FolderDecoding?
@@ -86,12 +86,27 @@ package final class ChangeDecoder {
     }
 
     private func nextBatch() throws(QueryError) -> DecodedChanges? {
+        if case .messages(let block) = self.input { return try self.nextBatch(in: block) }
         guard case .lines(let block)? = self.input.take() else { return nil }
         let rows = unsafe try BatchCodec.decode(Bytes(block.base, count: block.count), as: self.storages)
         return DecodedChanges(
             changes: ChangeBatch(rows),
             records: Selection(range: 0..<rows.count),
             consumed: rows.count,
+            recordCount: rows.count,
+            rejected: []
+        )
+    }
+
+    private func nextBatch(in block: MessageBlock) throws(QueryError) -> DecodedChanges? {
+        guard self.consumed < block.count else { return nil }
+        let index = self.consumed
+        let rows = unsafe try BatchCodec.decode(block[index].value.map(Bytes.init) ?? .empty, as: self.storages)
+        self.consumed += 1
+        return DecodedChanges(
+            changes: ChangeBatch(rows),
+            records: Selection(Array(repeating: index, count: rows.count)),
+            consumed: self.consumed,
             recordCount: rows.count,
             rejected: []
         )

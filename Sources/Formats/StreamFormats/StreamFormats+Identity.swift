@@ -49,7 +49,7 @@ extension StreamFormats {
             messages: options.messages.keepingFormatOptions(where: isKept),
             follows: options.follows,
             matchesNames: options.traits.hasTypedRows
-                || options.isUnbounded && (format == "json" || options.hasAddedFormat)
+                || options.isUnbounded && (["json", "parquet"].contains(format) || options.hasAddedFormat)
         )
     }
 
@@ -99,7 +99,9 @@ extension StreamFormats {
         let format = options.format ?? Self.format(ofPath: options.paths.first)
         plain.format = format
         plain.options["hive_partitioning"] = plain.options.removeValue(forKey: "folders")
-        if format != "json", plain.options["header"] == nil { plain.options["header"] = TableOption(.text("true")) }
+        if !["json", "parquet"].contains(format), plain.options["header"] == nil {
+            plain.options["header"] = TableOption(.text("true"))
+        }
         return plain
     }
 }

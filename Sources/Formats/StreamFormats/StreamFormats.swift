@@ -125,12 +125,16 @@ package struct StreamFormats: Sendable {
         stored: (any Table)?
     ) throws(QueryError) -> StreamInputTable {
         let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
+        if format == "parquet", options.follows, options.traits.resource == .files {
+            return try self.followedParquetTable(reference, options, fields: fields)
+        }
         guard !FormatCatalog.isTyped(format) || options.hasAddedFormat else {
             let message = "cannot read '\(options.paths.first ?? "")' as an unbounded \(format.capitalisedName) stream"
             throw QueryError(
                 "unsupported",
                 message,
-                help: "\(format.capitalisedName) can be read only from files that are not followed"
+                help: "\(format.capitalisedName) can be read only from files"
+                    + (format == "parquet" ? "" : " that are not followed")
             )
         }
         let formatOptions = try options.takeOptions(ofFormat: format)
@@ -170,6 +174,30 @@ package struct StreamFormats: Sendable {
             stored: stored,
             log: log
         )
+    }
+
+    private func followedParquetTable(
+        _ reference: TableReference,
+        _ options: StreamOptions,
+        fields: [Field]
+    ) throws(QueryError) -> StreamInputTable {
+        guard options.onError == .fail else {
+            let message = "cannot follow '\(options.paths.first ?? "")': on_error is not supported for Parquet"
+            throw QueryError("unsupported", message, help: "remove the option")
+        }
+        _ = try Self.metadata(of: reference, hasMessages: false)
+        var options = options
+        _ = try options.takeOptions(ofFormat: "parquet")
+        let added = options.followSettings.merging(["format": .string("parquet"), "folders": .boolean(true)]) { $1 }
+        let settings = options.call(as: .streamSource, adding: added)
+        let summary: String
+        do { summary = try self.connectors.makeSource(settings).summary } catch { throw QueryError(error) }
+        var streaming = StreamProperties(name: reference.tableName ?? summary, isBounded: false)
+        (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
+        streaming.format = "parquet"
+        let codec = TextCodec(format: TextFormat(catalog: self.formats), name: "parquet", summary: summary)
+        let layout = MessageLayout(fields, values: codec)
+        return StreamInputTable(summary, fields, streaming, settings, options, layout: layout, stored: nil)
     }
 
     /// Opens the changes of a table that has typed rows.

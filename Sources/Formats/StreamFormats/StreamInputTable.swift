@@ -107,7 +107,8 @@ package final class StreamInputTable: StreamTable, VersionedTable {
 
     /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.
     package func makeDecoder(fields: [Int]) throws(QueryError) -> ChangeDecoder {
-        ChangeDecoder(self.batchInput == nil ? try RecordDecoding(self, fields: fields) : nil, of: self, fields: fields)
+        let hasBatches = self.batchInput != nil || self.followsParquet
+        return ChangeDecoder(hasBatches ? nil : try RecordDecoding(self, fields: fields), of: self, fields: fields)
     }
 
     /// Creates the source that supplies blocks to a decoder for the same fields.
@@ -117,6 +118,12 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         connectors: any ConnectorResolver
     ) throws(ConnectorError) -> any Source {
         if let ownSource { return ownSource }
+        if self.followsParquet {
+            let columns = FollowedColumns(self.fields, read: fields, readsFolders: call.boolean("folders") == true)
+            return try connectors.makeSource(
+                call.setting(FileDecoding.columnsOption, to: .list([.string(columns.text)]))
+            )
+        }
         guard let table = self.batchInput else {
             let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
             if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }
@@ -136,6 +143,9 @@ package final class StreamInputTable: StreamTable, VersionedTable {
             isStable: self.connector.typed?.snapshotOptions.isEmpty == false
         )
     }
+
+    /// Whether the table follows Parquet files, so that each of its messages is a batch.
+    private var followsParquet: Bool { self.isOfFiles && self.streaming.format == "parquet" }
 
     /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.
     ///

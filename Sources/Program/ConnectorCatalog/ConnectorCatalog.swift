@@ -50,8 +50,13 @@ package struct ConnectorCatalog: ListingResolver {
         let stores = Self.makeStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
-            FilesConnector(adding: FormatCatalog.typedFormats, stores: stores, defaults: defaults),
-            FileServiceProvider { NodeFileService() },
+            FilesConnector(
+                adding: FormatCatalog.typedFormats,
+                stores: stores,
+                defaults: defaults,
+                decoder: FollowedParquet.decoder
+            ),
+            FileServiceProvider { NodeFileService(decoder: FollowedParquet.decoder) },
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             IcebergConnector(context, stores: stores),

@@ -13,6 +13,9 @@ public struct FilesConnector: ConnectorFactory {
     /// The formats that an adapter implements on top of the bytes of the files.
     private let typed: [TypedFormat]
 
+    /// The decoder of followed Parquet files, or nil if they cannot be followed.
+    private let decoder: FileDecoder?
+
     /// The access to buckets and web servers, or nil if only local paths can be used.
     let stores: (any ObjectStores)?
 
@@ -112,8 +115,13 @@ public struct FilesConnector: ConnectorFactory {
     public init() { self.init(adding: []) }
 
     /// Creates the connector with more typed formats than Parquet, whose options are built in.
-    package init(adding formats: [TypedFormat], stores: (any ObjectStores)? = nil, defaults: [String: String] = [:]) {
-        (self.stores, self.defaults) = (stores, defaults)
+    package init(
+        adding formats: [TypedFormat],
+        stores: (any ObjectStores)? = nil,
+        defaults: [String: String] = [:],
+        decoder: FileDecoder? = nil
+    ) {
+        (self.stores, self.defaults, self.decoder) = (stores, defaults, decoder)
         let added = formats.filter { !Self.fileFormats.contains($0.name) }
         self.typed = [TypedFormat("parquet")] + added
         self.declarations = Self.plainDeclarations.map {
@@ -137,6 +145,7 @@ public struct FilesConnector: ConnectorFactory {
     }
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
+        let (call, columns) = Self.taking(FileDecoding.columnsOption, from: call)
         // Only streams may follow files. Any other job that receives such a source reports an error.
         let followOption = ["from", "rotates"].first { call.options[$0] != nil }
         let role: ConnectorRole = call.options["follow"] == nil && followOption == nil ? .batchSource : .streamSource
@@ -167,25 +176,35 @@ public struct FilesConnector: ConnectorFactory {
             if let followOption { throw call.error(":\(followOption) applies only with :follow true") }
             return files
         }
-        return try self.following(files, selection, of: call)
+        return try self.following(files, selection, as: self.typedFiles(of: call, columns: columns?.first), of: call)
+    }
+
+    /// Returns the decoding of followed files, or nil if they are text.
+    private func typedFiles(of call: ConnectorSettings, columns: String?) throws(ConnectorError) -> TypedFiles? {
+        guard let name = self.typedFormat(of: call)?.name else { return nil }
+        guard name == "parquet", let decoder = self.decoder else {
+            let title = name.prefix(1).uppercased() + name.dropFirst()
+            throw call.error("\(title) files cannot be followed; remove :follow to read the files that exist")
+        }
+        var options: [String: String] = [:]
+        for option in call.options.keys { options[option] = call.text(option) }
+        options[FileDecoding.columnsOption] = columns
+        return TypedFiles(options: options, decoder: decoder)
     }
 
     private func following(
         _ files: FilesSource,
         _ selection: FileSelection,
+        as typed: TypedFiles?,
         of call: ConnectorSettings
     ) throws(ConnectorError) -> any Source {
-        if let name = self.typedFormat(of: call)?.name {
-            let title = name.prefix(1).uppercased() + name.dropFirst()
-            throw call.error("\(title) files cannot be followed; remove :follow to read the files that exist")
-        }
         guard call.text("format") != "bytes" else {
             throw call.error(
                 "with :format 'bytes each file is one record, so a growing file is never complete; read lines instead"
             )
         }
         if let remote = files.remote {
-            return FollowedObjects(files, remote, startsAtEnd: call.text("from") == "latest")
+            return FollowedObjects(files, remote, startsAtEnd: call.text("from") == "latest", typed: typed)
         }
         let settings = FollowSettings(
             source: SystemEntropy().next(),
@@ -193,7 +212,8 @@ public struct FilesConnector: ConnectorFactory {
             encoding: call.text("encoding"),
             ends: files.ends,
             startsAtEnd: call.text("from") == "latest",
-            rotates: call.boolean("rotates")
+            rotates: call.boolean("rotates"),
+            decoding: typed?.options
         )
         var source = FollowingSource(
             patterns: files.patterns,
@@ -202,7 +222,8 @@ public struct FilesConnector: ConnectorFactory {
             ends: files.ends,
             readsFolders: files.readsFolders,
             startsAtEnd: settings.startsAtEnd,
-            rotates: settings.rotates
+            rotates: settings.rotates,
+            typed: typed
         )
         if let cluster { source.join(cluster, settings) }
         return source
@@ -260,7 +281,7 @@ public struct FilesConnector: ConnectorFactory {
         return PathStreamSink(path: FileFinder.normalised(path), options: options)
     }
 
-    /// Removes a list that SQL passes to a sink.
+    /// Removes a list that SQL passes to a source or a sink.
     ///
     /// Such settings are not declared, because they need information that a FluentAI job does not provide.
     private static func taking(_ name: String, from call: ConnectorSettings) -> (ConnectorSettings, [String]?) {

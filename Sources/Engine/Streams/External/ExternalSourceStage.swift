@@ -49,6 +49,8 @@ extension ExternalSource {
     /// The number of messages or bytes consumed from the block so far, including those consumed in earlier steps.
     package var consumed: Int
     package var rowCount = 0
+    /// The number of records in the messages of this step, or nil if each message is one record.
+    package var recordCount: Int?
     /// The event time of each row in microseconds, or nil if the source has no watermark.
     package var times: UnsafePointer<Int64>?
     /// For each row, the index of its message or the offset of its line in the block.
@@ -164,7 +166,7 @@ package final class ExternalSourceStage: SourceStage {
             self.splits[split].position = max(self.splits[split].position, position + Int64(records.consumed))
             self.observe(records) { (split, position + Int64($0)) }
         case .messages(let block, let numbers):
-            self.counted.records += records.consumed - self.processedMessageCount
+            self.counted.records += records.recordCount ?? (records.consumed - self.processedMessageCount)
             self.processedMessageCount = records.consumed
             self.observe(records) { record in
                 let message = block[record]

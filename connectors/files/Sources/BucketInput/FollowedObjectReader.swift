@@ -11,7 +11,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
         /// The split's names before and after its last record.
         let names: (open: String, done: String)
 
-        /// The offset of the last delivered record plus one.
+        /// The offset or the row number of the last delivered record plus one.
         var position: Int64
         var finishedAt: Duration?
         var isPaused = false
@@ -31,6 +31,10 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private let bytes = SourceBlock(capacity: FollowedObjectReader.blockBytes)
     private var splits: [Progress] = []
 
+    /// The reads of typed objects, and the last result, whose memory the last block refers to.
+    private var decodings: BackgroundReads<any DecodedFile>?
+    private var rows: (any DecodedFile)?
+
     /// The unfinished splits in reading order.
     private var queue: ArraySlice<Int> = []
     private var current: (index: Int, reader: (any SourceReader)?)?
@@ -46,7 +50,9 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     init(_ source: FollowedObjects, wake: @escaping @Sendable () -> Void) {
         self.source = source
         self.cutter = RecordCutter(source.files.ends)
-        self.reads = BackgroundReads(ReadAhead.current ?? ReadAhead(), wake: wake)
+        let readAhead = ReadAhead.current ?? ReadAhead()
+        self.reads = BackgroundReads(readAhead, wake: wake)
+        self.decodings = BackgroundReads(readAhead, wake: wake)
         self.bytes.keepsHoles = true
     }
 
@@ -80,6 +86,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
         block.reader = self
+        if let typed = self.source.typed { return try self.poll(typed, into: block) }
         self.cutter.startBlock()
         while block.count == 0, try self.receive() {
             if self.current.map({ self.splits[$0.index].isPaused }) ?? true {
@@ -89,9 +96,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd)
             if block.count > 0 { self.splits[index].position = block[block.count - 1].position + 1 }
             if self.isAtEnd, block.count == 0 || !self.cutter.hasRest {
-                self.splits[index].finishedAt = .current - self.start
-                if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
-                self.current.take()?.reader?.close()
+                self.finish(index)
             } else if block.count == 0, self.unread.isEmpty {
                 try self.reads?.start { [bytes = self.bytes] _ throws(ConnectorError) in
                     _ = try reader.poll(into: bytes)
@@ -100,6 +105,45 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             } else if block.count == 0 {
                 try self.feed(from: self.splits[index].bookmark.path)
             }
+        }
+    }
+
+    private func finish(_ index: Int) {
+        self.splits[index].finishedAt = .current - self.start
+        if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
+        self.current.take()?.reader?.close()
+    }
+
+    /// Delivers the rows of typed objects, each batch of which is decoded in the background.
+    private func poll(_ typed: TypedFiles, into block: MessageBlock) throws(ConnectorError) {
+        guard let decodings = self.decodings else { return }
+        if decodings.isBusy {
+            guard let rows = try decodings.take() else { return }
+            self.rows = rows
+        }
+        if let index = self.current?.index, !self.splits[index].isPaused, let rows = self.rows {
+            guard rows.hasMessages || rows.isAtEnd else {
+                return try decodings.start { _ throws(ConnectorError) in
+                    try rows.decode()
+                    return rows
+                }
+            }
+            rows.deliver(into: block, split: index)
+            if rows.isAtEnd { self.finish(index) }
+            if block.count > 0 { return self.splits[index].position = block[block.count - 1].position + 1 }
+        }
+        guard let index = self.queue.first(where: { !self.splits[$0].isPaused }) else {
+            if self.current == nil { self.rows = nil }
+            return
+        }
+        (self.current, self.rows) = ((index, nil), nil)
+        let (source, bookmark, row) = (self.source, self.splits[index].bookmark, self.splits[index].position)
+        try decodings.start { readAhead throws(ConnectorError) in
+            readAhead.expect([bookmark.split(from: 0)])
+            let file = try source.files.openFile(bookmark.path)
+            let rows = try typed.open(file, path: bookmark.path, from: row) { source.warn([$0], isAdvice: true) }
+            try rows.decode()
+            return rows
         }
     }
 
@@ -199,5 +243,5 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     /// Does nothing, because objects have no consumer offsets to publish.
     func publish(_ positions: [StreamSplit]) {}
 
-    func close() { (self.reads, self.current, self.queue) = (nil, nil, []) }
+    func close() { (self.reads, self.decodings, self.rows, self.current, self.queue) = (nil, nil, nil, nil, []) }
 }

@@ -16,6 +16,9 @@ final class FollowedObjects: StreamSource, CapableSource {
         /// The objects that an earlier run had not finished, until a listing shows whether they still exist.
         var unfinished: [ObjectBookmark] = []
         var isResumed = false
+
+        /// The typed objects of the last listing that are not read yet, by their identity.
+        var waiting: [String: Wait] = [:]
         var log: (@Sendable (String) -> Void)?
 
         /// The callback for warnings that do not mean that records were lost or repeated.
@@ -36,15 +39,28 @@ final class FollowedObjects: StreamSource, CapableSource {
         }
     }
 
+    private enum Wait {
+        /// The object has had no footer since the given time.
+        case footer(since: ContinuousClock.Instant)
+        /// The object could not be examined, which is expected if its writer has changed it since the listing.
+        case retry
+    }
+
+    /// The number of objects whose ends are fetched at the same time.
+    private static let examinedLimit = 32
+
     private static let intervalMilliseconds: ClosedRange<Int64> = 1_000...60_000
 
     let files: FilesSource
+
+    /// The decoding of the objects, or nil if they are text.
+    let typed: TypedFiles?
     private let input: RemoteInput
     private let startsAtEnd: Bool
     private let state = Mutex(State())
 
-    init(_ files: FilesSource, _ input: RemoteInput, startsAtEnd: Bool) {
-        (self.files, self.input, self.startsAtEnd) = (files, input, startsAtEnd)
+    init(_ files: FilesSource, _ input: RemoteInput, startsAtEnd: Bool, typed: TypedFiles? = nil) {
+        (self.files, self.input, self.startsAtEnd, self.typed) = (files, input, startsAtEnd, typed)
     }
 
     var summary: String { self.files.summary }
@@ -107,8 +123,9 @@ final class FollowedObjects: StreamSource, CapableSource {
             self.state.withLock { $0.failure = error.message }
             throw error
         }
-        let found = files.sorted { $0.modifiedNanoseconds < $1.modifiedNanoseconds }
+        let listed = files.sorted { $0.modifiedNanoseconds < $1.modifiedNanoseconds }
             .map { ObjectBookmark(state: skips ? .done : .open, path: $0.path, version: $0.version ?? "") }
+        let found = self.typed == nil || skips ? listed : self.withoutUnfinished(listed, now: start, notes: &notes)
         let identities = found.map(\.identity)
         return self.state.withLock { state in
             for (bookmark, identity) in zip(found, identities) where state.names[identity] == nil {
@@ -123,6 +140,50 @@ final class FollowedObjects: StreamSource, CapableSource {
             state.confirm(start)
             state.expired.noteListing(identities, known: state.names.keys)
             return identities.compactMap { state.names[$0] }.map { StreamSplit(name: $0, position: 0) }
+        }
+    }
+
+    /// Omits the new objects that have no footer, because some file systems list a file while it is being written.
+    private func withoutUnfinished(
+        _ listed: [ObjectBookmark],
+        now: ContinuousClock.Instant,
+        notes: inout [String]
+    ) -> [ObjectBookmark] {
+        let (new, earlier) = self.state.withLock { state in
+            (listed.filter { state.names[$0.identity] == nil }, state.waiting)
+        }
+        var waiting: [String: Wait] = [:]
+        var unknown: [ObjectBookmark] = []
+        for bookmark in new {
+            guard case .footer(let since)? = earlier[bookmark.identity] else {
+                unknown.append(bookmark)
+                continue
+            }
+            waiting[bookmark.identity] = .footer(since: since)
+            if now - since >= .milliseconds(FileTracker.abandonedMilliseconds) {
+                notes.append(ParquetEnvelope.unfinishedWarning(bookmark.path))
+            }
+        }
+        for start in stride(from: 0, to: unknown.count, by: Self.examinedLimit) {
+            let group = unknown[start...].prefix(Self.examinedLimit)
+            for (bookmark, isComplete) in zip(group, self.examine(group)) where isComplete != true {
+                // After a second failure the object becomes a split, whose reader reports the error.
+                let retry: Wait? = earlier[bookmark.identity] == nil ? .retry : nil
+                waiting[bookmark.identity] = isComplete == nil ? retry : .footer(since: now)
+            }
+        }
+        self.state.withLock { $0.waiting = waiting }
+        return waiting.isEmpty ? listed : listed.filter { waiting[$0.identity] == nil }
+    }
+
+    /// Returns whether each object has its footer, or nil if it is unreadable or has another format.
+    private func examine(_ objects: ArraySlice<ObjectBookmark>) -> [Bool?] {
+        let (files, count) = (objects.map { try? self.input.open($0.path) }, ParquetEnvelope.tailBytes)
+        let ends = files.map { $0.map { $0.prefetch([0..<count, max($0.byteCount - count, 0)..<$0.byteCount]) } }
+        defer { extendLifetime(ends) }
+        return zip(objects, files).map { object, file in
+            guard let file else { return nil }
+            return try? ParquetEnvelope.isComplete(object.path, size: file.byteCount, read: file.bytes)
         }
     }
 
@@ -148,7 +209,7 @@ final class FollowedObjects: StreamSource, CapableSource {
         "'\(bookmark.path)' was removed or replaced before it was read completely, so its remaining records are lost"
     }
 
-    private func warn(_ notes: [String], isAdvice: Bool = false) {
+    func warn(_ notes: [String], isAdvice: Bool = false) {
         let (log, new) = self.state.withLock { state in
             (isAdvice ? state.advise : state.log, notes.filter { state.notes.insert($0).inserted })
         }

@@ -43,7 +43,12 @@ struct FollowRoute: Sendable {
     let files: FollowedFiles
 
     /// The server in this process, which follows the files of its own node without involving that node.
-    let server = FollowServer(heldLimit: FileTracker.heldLimit)
+    let server: FollowServer
+
+    init(cluster: any FileCluster, files: FollowedFiles) {
+        (self.cluster, self.files) = (cluster, files)
+        self.server = FollowServer(heldLimit: FileTracker.heldLimit, decoder: files.typed?.decoder)
+    }
 }
 
 /// A sequence of requests to the ``FollowServer`` of one node.

@@ -10,6 +10,9 @@ struct FollowSettings: Hashable, Sendable {
     var ends: RecordEnds
     var startsAtEnd: Bool
     var rotates: Bool?
+
+    /// The options of the decoder if the files are typed, in which case `ends` does not apply.
+    var decoding: [String: String]?
 }
 
 /// A request to the node that has some followed files.
@@ -133,7 +136,7 @@ extension FollowRequest {
 
 extension FollowSettings {
     private enum Format: UInt8 {
-        case lines, json, csv
+        case lines, json, csv, typed
     }
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -144,6 +147,10 @@ extension FollowSettings {
         }
         writer.write(optional: self.encoding)
         writer.write(self.startsAtEnd)
+        if let decoding {
+            writer.write(Format.typed.rawValue)
+            return writer.write(texts: decoding.sorted { $0.key < $1.key }.flatMap { [$0.key, $0.value] })
+        }
         switch self.ends {
         case .lines: writer.write(Format.lines.rawValue)
         case .json: writer.write(Format.json.rawValue)
@@ -164,6 +171,10 @@ extension FollowSettings {
         switch try reader.readCase(Format.self) {
         case .lines: self.ends = .lines
         case .json: self.ends = .json
+        case .typed:
+            let texts = try reader.readTexts()
+            let pairs = stride(from: 1, to: texts.count, by: 2).map { (texts[$0 - 1], texts[$0]) }
+            (self.ends, self.decoding) = (.lines, Dictionary(pairs) { $1 })
         case .csv:
             self.ends = .csv(
                 hasHeader: try reader.readFlag(),

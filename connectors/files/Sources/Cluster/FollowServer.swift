@@ -20,9 +20,10 @@ final class FollowServer: Sendable {
     private let entries = Mutex<[UInt64: Entry]>([:])
     private let clock = FollowedFiles.Clock()
     private let heldLimit: Int
+    private let decoder: FileDecoder?
 
     /// Creates a server that keeps `heldLimit` files of each source open; a node needs its descriptors for other work.
-    init(heldLimit: Int = 16) { self.heldLimit = heldLimit }
+    init(heldLimit: Int = 16, decoder: FileDecoder? = nil) { (self.heldLimit, self.decoder) = (heldLimit, decoder) }
 
     /// Returns a page of a reply, which is empty if the channel is unknown, or nil if the channel is busy.
     func serve(_ bytes: [UInt8]) -> [UInt8]? {
@@ -30,6 +31,7 @@ final class FollowServer: Sendable {
         let channel = self.entries.withLock { entries -> ServedChannel? in
             if call.request == .close { return entries.removeValue(forKey: call.channel)?.channel }
             if case .open(let settings) = call.request, entries[call.channel] == nil {
+                guard settings.decoding == nil || self.decoder != nil else { return nil }
                 if entries.count >= Self.channelLimit,
                     let oldest = entries.min(by: { $0.value.usedAt < $1.value.usedAt })
                 {
@@ -37,7 +39,7 @@ final class FollowServer: Sendable {
                 }
                 let known = entries.values.first { $0.channel.source.settings.source == settings.source }?.channel
                     .source
-                let source = known ?? ServedSource(settings, heldLimit: self.heldLimit)
+                let source = known ?? ServedSource(settings, heldLimit: self.heldLimit, decoder: self.decoder)
                 entries[call.channel] = Entry(channel: ServedChannel(source), usedAt: 0)
             }
             entries[call.channel]?.usedAt = self.clock.now()
@@ -66,7 +68,7 @@ private final class ServedSource: Sendable {
     let files: FollowedFiles
     let notices = Notices()
 
-    init(_ settings: FollowSettings, heldLimit: Int) {
+    init(_ settings: FollowSettings, heldLimit: Int, decoder: FileDecoder?) {
         self.settings = settings
         self.files = FollowedFiles(
             patterns: settings.selection.patterns,
@@ -74,9 +76,12 @@ private final class ServedSource: Sendable {
             encoding: settings.encoding.flatMap { TextEncoding(name: $0) },
             startsAtEnd: settings.startsAtEnd,
             rotates: settings.rotates,
+            typed: settings.decoding.flatMap { options in decoder.map { TypedFiles(options: options, decoder: $0) } },
             heldLimit: heldLimit
         )
-        self.files.setLog({ [notices] text in notices.unsent.withLock { $0.warnings.append(text) } }, advice: nil)
+        let log: @Sendable (String) -> Void = { [notices] text in notices.unsent.withLock { $0.warnings.append(text) } }
+        // A warning about a column must reach the user, and replies have no separate list for advice.
+        self.files.setLog(log, advice: settings.decoding == nil ? nil : log)
     }
 
     deinit { self.files.releaseFiles() }
@@ -106,7 +111,8 @@ private final class ServedSource: Sendable {
             let file = disk.file(at: record.location) ?? disk.file(at: record.path),
             case .content(let sample) = disk.inspect(file)
         else { return .absent }
-        switch record.match(file, on: disk, holeEnd: sample.start, checksAnchor: record.kind == .plain) {
+        let checksAnchor = record.kind == .plain || record.kind == .typed
+        switch record.match(file, on: disk, holeEnd: sample.start, checksAnchor: checksAnchor) {
         case .full: return record.isSameInode(as: file, sample) ? .original : .copy
         case .shorter: return .shorter
         case .unknown: return .absent

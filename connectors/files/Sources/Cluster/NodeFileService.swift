@@ -5,7 +5,7 @@ internal import Platform
 
 /// The files of this machine, as a node offers them to the jobs on other nodes.
 package struct NodeFileService: FileService {
-    private let followers = FollowServer()
+    private let followers: FollowServer
 
     /// The size after which the table of mounts is ignored.
     private static let tableBytesLimit: Int = 16 << 20
@@ -14,7 +14,7 @@ package struct NodeFileService: FileService {
     /// A name of the running kernel, or of this process if the kernel does not provide one.
     private static let machine: String = Self.text(of: "/proc/sys/kernel/random/boot_id") ?? "\(SystemEntropy().next())"
 
-    package init() {}
+    package init(decoder: FileDecoder? = nil) { self.followers = FollowServer(decoder: decoder) }
 
     package func follow(_ request: [UInt8]) -> [UInt8]? { self.followers.serve(request) }
 

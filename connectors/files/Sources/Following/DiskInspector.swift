@@ -8,13 +8,15 @@ final class DiskInspector: FileInspector {
     private let held: [FileID: SharedFile]
     private let encoding: TextEncoding?
     private let tree: WatchedTree?
+    private let isTyped: Bool
     private var listings: [String: [String]] = [:]
 
     /// The most recently used reader of a plain text file, cached because such a file is usually read several times in
     /// a row.
     private var lastPlain: (id: FileID, reader: ContentReader)?
 
-    init(held: [FileID: SharedFile], encoding: TextEncoding?, tree: WatchedTree? = nil) {
+    init(held: [FileID: SharedFile], encoding: TextEncoding?, tree: WatchedTree? = nil, isTyped: Bool = false) {
+        self.isTyped = isTyped
         self.tree = tree
         self.held = held
         self.encoding = encoding
@@ -52,15 +54,15 @@ final class DiskInspector: FileInspector {
 
     func isDirectory(_ path: String) -> Bool { (try? FileStatus(of: path))?.kind == .directory }
 
+    /// Opens the raw bytes of a file, or returns nil if it has moved since it was listed.
+    func share(_ file: DiskFile) throws(ConnectorError) -> SharedFile? {
+        if let held = self.held[file.id] { return held }
+        do throws(SystemFailure) { return try SharedFile(file) } catch { throw error.error("read '\(file.path)'") }
+    }
+
     /// Opens a file, or returns nil if it has moved since it was listed.
     func open(_ file: DiskFile, blockBytes: Int) throws(ConnectorError) -> ContentReader? {
-        let shared: SharedFile?
-        do throws(SystemFailure) {
-            if let held = self.held[file.id] { shared = held } else { shared = try SharedFile(file) }
-        } catch {
-            throw error.error("read '\(file.path)'")
-        }
-        guard let shared else { return nil }
+        guard let shared = try self.share(file) else { return nil }
         return try ContentReader(shared, path: file.path, encoding: self.encoding, blockBytes: blockBytes)
     }
 
@@ -81,6 +83,7 @@ final class DiskInspector: FileInspector {
     func inspect(_ file: DiskFile) -> Inspection {
         guard file.stamp.size > 0 else { return .empty }
         do throws(ConnectorError) {
+            if self.isTyped { return try self.inspectTyped(file) }
             guard var reader = try self.reader(of: file, at: 0) else { return .moved }
             var (start, head) = (Int64(0), try reader.read(count: ByteDigest.headLimit))
             if head.prefix(ZeroHole.leadingMinimum).allSatisfy({ $0 == 0 }) {
@@ -103,6 +106,23 @@ final class DiskInspector: FileInspector {
             )
         } catch {
             return error.isTruncation ? .incomplete(error) : .failed(error)
+        }
+    }
+
+    private func inspectTyped(_ file: DiskFile) throws(ConnectorError) -> Inspection {
+        guard let shared = try self.share(file) else { return .moved }
+        let (version, size) = (FollowedVersion(shared: shared, stamp: file.stamp), file.stamp.size)
+        do throws(ConnectorError) {
+            guard try ParquetEnvelope.isComplete(file.path, size: size, read: version.bytes) else { return .unfinished }
+            let offset = max(size - Int64(ByteDigest.anchorLimit), 0)
+            let head = try version.bytes(at: 0, count: Int(min(size, Int64(ByteDigest.headLimit))))
+            let tail = ByteDigest(of: try version.bytes(at: offset, count: Int(size - offset)), at: offset)
+            return .content(
+                ContentSample(kind: .typed, start: 0, head: head, tail: tail, generation: shared.generation)
+            )
+        } catch {
+            guard version.isOutdated else { throw error }
+            return .moved
         }
     }
 

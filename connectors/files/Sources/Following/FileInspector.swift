@@ -48,13 +48,18 @@ struct DiskFile: Hashable, Sendable {
     let stamp: FileStamp
 }
 
-/// The storage format of a file's content: plain text, text in another character encoding, or compressed data.
+/// The storage format of a file's content: plain text, text in another encoding, compressed data, or typed rows.
 ///
 /// Checkpoints store the raw values.
 enum ContentKind: UInt64, Sendable {
     case plain
     case encoded
     case compressed
+    /// A complete Parquet file, whose fingerprint covers its raw bytes and whose positions are row numbers.
+    case typed
+
+    /// Whether a file cannot grow, so that it is either read whole or skipped.
+    var isWhole: Bool { self == .compressed || self == .typed }
 }
 
 /// The parts of a file's content from which its fingerprint is computed.
@@ -84,6 +89,8 @@ enum Inspection {
     case empty
     /// The file is compressed and is truncated near its start, so it is probably still being written.
     case incomplete(ConnectorError)
+    /// The file is a Parquet file that has no footer yet.
+    case unfinished
     case failed(ConnectorError)
     /// The file was renamed or removed after it was listed.
     case moved

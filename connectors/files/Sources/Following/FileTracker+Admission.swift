@@ -14,6 +14,9 @@ extension FileTracker {
     private static let archivePrefixes = ["archiv", "old", "rotated"]
     private static let archiveLimit = 2
 
+    /// The time for which a file without a footer may be unchanged before a warning reports it.
+    static let abandonedMilliseconds: Int64 = 60_000
+
     mutating func admitFiles(_ scan: Scan, _ disk: some FileInspector) {
         self.isFirstRun = self.baseline == nil && self.files.isEmpty
         for file in Self.originalsFirst(scan.matched.filter { !self.claimed.contains($0.id) }) {
@@ -98,7 +101,7 @@ extension FileTracker {
             switch self.files[index].record.kind {
             case .plain: self.files[index].startPosition = self.files[index].readableLength
             case .encoded: self.files[index].startPosition = disk.length(of: file) ?? 0
-            case .compressed: continue
+            case .compressed, .typed: continue
             }
         }
     }
@@ -129,9 +132,11 @@ extension FileTracker {
                 self.watch(home: log.home, path: log.path, scan)
             }
         }
+        defer { if candidate.isMatched { self.warnIfAbandoned(&entry, scan) } }
         guard !entry.isDecided else { return }
         switch disk.inspect(file) {
         case .moved: return
+        case .unfinished: (entry.isDecided, entry.isUnfinished) = (true, true)
         case .empty:
             entry.isDecided = true
             // The log may have been written and rotated since the last scan.
@@ -144,14 +149,23 @@ extension FileTracker {
             if entry.isDecided, log?.isOld != true, scan.createsSplits { self.effects.append(.warn(error.message)) }
         case .content(let sample):
             if self.continuesLostFile(candidate, sample, scan, disk) { return }
-            if self.isCopy(candidate, sample, log: log?.home, &entry, scan, disk) { return }
+            // Typed files are not rotated, so only the patterns decide which of them are read.
+            let isLog = sample.kind != .typed
+            if isLog, self.isCopy(candidate, sample, log: log?.home, &entry, scan, disk) { return }
             entry.isDecided = true
+            guard isLog || candidate.isMatched else { return }
             guard scan.createsSplits, candidate.isMatched || log?.isOld == false && !self.isInBaseline(sample) else {
                 return
             }
             let home = log?.home ?? disk.target(of: file.path)
             self.admit(candidate, sample, path: log?.path ?? file.path, home: home, scan, disk)
         }
+    }
+
+    private mutating func warnIfAbandoned(_ entry: inout UntrackedFile, _ scan: Scan) {
+        guard entry.isUnfinished, self.isStale(entry, scan, after: Self.abandonedMilliseconds) else { return }
+        entry.isUnfinished = false
+        if scan.createsSplits { self.effects.append(.warn(ParquetEnvelope.unfinishedWarning(entry.file.path))) }
     }
 
     /// Returns whether a file has been unchanged for the given time.
@@ -258,8 +272,8 @@ extension FileTracker {
         let location = candidate.isMatched ? home : file.path
         var record = FileRecord(file, sample, path: path, home: home, location: location)
         record.serial = UInt32(truncatingIfNeeded: scan.wallTime / 1_000 &+ Int64(self.files.count))
-        record.isActive = candidate.isMatched && sample.kind != .compressed && !name.hasSuffix
-        record.isSkipped = self.configuration.startsAtEnd && self.isFirstRun && sample.kind == .compressed
+        record.isActive = candidate.isMatched && !sample.kind.isWhole && !name.hasSuffix
+        record.isSkipped = self.configuration.startsAtEnd && self.isFirstRun && sample.kind.isWhole
         var tracked = TrackedFile(name: FileBookmark(record: record).name, record: record, state: .present, file: file)
         (tracked.readableLength, tracked.contentTime) = (sample.tail?.end ?? 0, file.stamp.modified)
         (tracked.changedAt, tracked.firstScan) = (scan.now, self.scanCount)

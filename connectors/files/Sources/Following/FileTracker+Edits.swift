@@ -9,7 +9,8 @@ extension FileTracker {
         guard let file = self.files[index].file, file.stamp != old else { return }
         let digest = self.files[index].digest.take()
         // A truncation leaves a hole at the start, and a rotation copies or compresses the content.
-        let isInPlace = record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        let isInPlace =
+            record.kind == .typed || record.isAtHome && record.kind != .compressed && record.head.offset == 0
         self.files[index].mayBeEdited =
             isInPlace && digest == nil && file.stamp.size == old.size && old.size > record.head.end
         guard isInPlace, let digest, let bytes = disk.bytes(of: file, at: 0, count: digest.length) else { return }

@@ -112,6 +112,11 @@ extension FileTracker {
         let isRotated = record.isOrigin(of: RotatedName(PathParts(file.path).name))
         let isSameFile = record.isSameInode(as: file, sample) && sample.kind == record.kind
         let match = record.match(file, on: disk)
+        if record.kind == .typed {
+            // A new file with the same first and last bytes as a deleted one has rows of its own.
+            let isRelated = isSameFile || file.stamp == record.stamp || file.path == record.location
+            guard match == .full, isRelated else { return false }
+        }
         if match == .full {
             guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }
         } else {

@@ -84,6 +84,9 @@ struct FileTracker: Sendable {
 
         /// Whether the file needs no further inspection until it changes.
         var isDecided = false
+
+        /// Whether the file lacks its footer, and this has not been reported yet.
+        var isUnfinished = false
         var lastScan = 0
     }
 
@@ -198,9 +201,16 @@ struct FileTracker: Sendable {
         self.indexByName[file.name] = index
         self.heads.insert(index, head: file.record.head)
         self.generations[file.record.home, default: []].append(index)
+        self.notePath(of: file.record, at: index)
         if let id = file.file?.id { self.claimed.insert(id) }
         self.files.append(file)
         self.awake.insert(index)
+    }
+
+    /// Lists a renamed typed file under its new path too, because a later file at that path replaces it.
+    private mutating func notePath(of record: FileRecord, at index: Int) {
+        guard record.kind == .typed, self.generations[record.location]?.contains(index) != true else { return }
+        self.generations[record.location, default: []].append(index)
     }
 
     // MARK: Known files
@@ -277,7 +287,7 @@ struct FileTracker: Sendable {
                 case .shorter, .different: return self.lose(index, scan)
                 case .unknown: return
                 }
-            case .empty: return self.lose(index, scan)
+            case .empty, .unfinished: return self.lose(index, scan)
             case .failed(let error): return self.effects.append(.fail(error))
             case .incomplete, .moved: return
             }
@@ -320,6 +330,7 @@ struct FileTracker: Sendable {
         self.files[index].isBackup = self.files[index].record.isBackup(at: location)
         guard location != self.files[index].record.location else { return }
         self.files[index].record.location = location
+        self.notePath(of: self.files[index].record, at: index)
         self.files[index].record.isActive = location == self.files[index].record.home && !self.files[index].isFinal
         self.watch(index, scan)
     }

@@ -88,6 +88,9 @@ final class FollowedFiles: Sendable {
     }
 
     let encoding: TextEncoding?
+
+    /// The decoding of the files, or nil if they are text.
+    let typed: TypedFiles?
     let clock: Clock
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
@@ -116,18 +119,21 @@ final class FollowedFiles: Sendable {
         encoding: TextEncoding?,
         startsAtEnd: Bool = false,
         rotates: Bool? = nil,
+        typed: TypedFiles? = nil,
         heldLimit: Int = FileTracker.heldLimit,
         watchedMinimum: Int = FileSearch.watchedMinimum,
         clock: Clock = Clock()
     ) {
         self.encoding = encoding
+        self.typed = typed
         self.clock = clock
         var limit = rlimit()
         let isKnown = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
         let configuration = FileTracker.Configuration(
             summary: patterns.joined(separator: ", "),
             startsAtEnd: startsAtEnd,
-            rotates: rotates,
+            // A typed file cannot be rotated like a log, so a new one at a known path is reported by default.
+            rotates: typed == nil ? rotates : rotates ?? false,
             heldLimit: isKnown ? min(heldLimit, Int(clamping: limit.rlim_cur / Self.descriptorDivisor)) : heldLimit
         )
         let search = FileSearch(patterns: patterns, isRecursive: isRecursive, watchedMinimum: watchedMinimum)
@@ -272,7 +278,8 @@ final class FollowedFiles: Sendable {
             defer { (shared.inputs, shared.isScanRequested) = ([], false) }
             return (shared.inputs, shared.createsSplits, shared.snapshot.held)
         }
-        var disk = DiskInspector(held: previous, encoding: self.encoding)
+        let isTyped = self.typed != nil
+        var disk = DiskInspector(held: previous, encoding: self.encoding, isTyped: isTyped)
         let earlier = inputs.flatMap { scanner.tracker.step($0, disk: disk) }
         if self.shared.withLock({ exchange(&$0.needsCompleteScan, with: false) }) { scanner.search.requestAudit() }
         let isAudit = scanner.search.isAudit(now: now)
@@ -280,7 +287,7 @@ final class FollowedFiles: Sendable {
         let listedAt = self.clock.now()
         scan.checksEdits =
             self.shared.withLock { $0.report != nil } || createsSplits && scanner.tracker.configuration.rotates == false
-        disk = DiskInspector(held: previous, encoding: self.encoding, tree: scanner.search.tree)
+        disk = DiskInspector(held: previous, encoding: self.encoding, tree: scanner.search.tree, isTyped: isTyped)
         var held: [FileID: SharedFile] = [:]
         var (warnings, edits): ([String], [String]) = ([], [])
         var failure: ConnectorError?
@@ -291,6 +298,7 @@ final class FollowedFiles: Sendable {
             case .warn(let text): warnings.append(text)
             case .replaced(let path):
                 edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
+            case .edited(let path) where isTyped: edits.append("'\(path)' was modified, but is not read again")
             case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }

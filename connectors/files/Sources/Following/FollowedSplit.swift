@@ -105,11 +105,16 @@ struct FollowedSplit {
         if let warning = self.unreadBytesWarning(record) { return warning + ", and no copy was found" }
         let isPartlyRead = record.kind != .plain && self.completeStamp != record.stamp
         guard record.isActive || isPartlyRead else { return nil }
+        if record.kind == .typed {
+            return
+                "'\(record.location)' was removed or replaced, so any rows after row \(self.progress.position) are lost"
+        }
         return "'\(record.location)' was removed or truncated, and no copy was found; any content after byte "
             + "\(max(self.progress.cursor.offset, self.progress.position)) is lost"
     }
 
     private func unreadBytesWarning(_ record: FileRecord) -> String? {
+        guard record.kind != .typed else { return nil }
         let cursor = self.progress.cursor
         // If a record still has to be skipped, its end offset is unknown.
         guard cursor.skip != .record || self.progress.position < record.length else { return nil }

@@ -10,7 +10,12 @@ final class FollowingReader: FileStreamReader {
 
         /// The file's state as of the last scan before the file was opened.
         let file: TrackedFile
-        let content: ContentReader
+        let content: Content
+    }
+
+    private enum Content {
+        case text(ContentReader)
+        case rows(any DecodedFile, FollowedVersion)
     }
 
     /// A sequence of consecutive messages from the same file in the most recent block.
@@ -36,6 +41,9 @@ final class FollowingReader: FileStreamReader {
     private var unfinished: [Int] = []
     private var current: OpenSplit?
     private var runs: [Run] = []
+
+    /// The typed file whose memory the last block refers to.
+    private var lender: (any DecodedFile)?
 
     /// The indices of the splits that have unread data.
     ///
@@ -101,6 +109,7 @@ final class FollowingReader: FileStreamReader {
         block.removeAll()
         block.reader = self
         self.runs.removeAll(keepingCapacity: true)
+        self.lender = nil
         defer {
             self.files.warn(self.warnings)
             self.warnings = []
@@ -109,9 +118,12 @@ final class FollowingReader: FileStreamReader {
         self.update()
         self.cutter.startBlock()
         var openedCount = 0
-        while !block.isFull, self.cutter.hasCapacity {
+        while !block.isFull, self.cutter.hasCapacity, self.lender == nil {
             if let current = self.current {
-                try self.read(current, into: block)
+                switch current.content {
+                case .text(let content): try self.read(current, content, into: block)
+                case .rows(let rows, let version): try self.read(current, rows, of: version, into: block)
+                }
                 continue
             }
             if self.queue.isEmpty { self.noteEndOfScan() }
@@ -169,6 +181,7 @@ final class FollowingReader: FileStreamReader {
     private func open(_ index: Int) throws(ConnectorError) {
         guard !self.splits[index].isPaused, let file = self.splits[index].file, let found = file.file else { return }
         guard !self.splits[index].isComplete else { return self.drain(index, file, hasRest: false) }
+        if let typed = self.files.typed { return try self.open(index, file, at: found, as: typed) }
         var cursor = self.splits[index].progress.cursor
         let start = file.record.head.offset
         if cursor.offset < start {
@@ -195,10 +208,47 @@ final class FollowingReader: FileStreamReader {
                 return content.kind == .plain ? () : self.drain(index, file, hasRest: false)
             }
             self.cutter.begin(at: cursor, preceding: preceding, header: header)
-            self.current = OpenSplit(index: index, file: file, content: content)
+            self.current = OpenSplit(index: index, file: file, content: .text(content))
         } catch {
             try self.suspend(index, file, after: error)
         }
+    }
+
+    private func open(
+        _ index: Int,
+        _ file: TrackedFile,
+        at found: DiskFile,
+        as typed: TypedFiles
+    ) throws(ConnectorError) {
+        // If the file has moved or was rewritten, the next scan locates its content.
+        guard let shared = try DiskInspector(held: self.snapshot.held, encoding: nil).share(found) else { return }
+        let (version, row) = (FollowedVersion(shared: shared, stamp: found.stamp), self.splits[index].progress.position)
+        do {
+            let rows = try typed.open(version, path: file.record.path, from: row) { [files] in files.advise($0) }
+            self.current = OpenSplit(index: index, file: file, content: .rows(rows, version))
+        } catch {
+            guard version.isOutdated else { throw error }
+        }
+    }
+
+    /// Delivers rows from one batch of a typed file, and closes the file when its end is reached.
+    private func read(
+        _ open: OpenSplit,
+        _ rows: any DecodedFile,
+        of version: FollowedVersion,
+        into block: MessageBlock
+    ) throws(ConnectorError) {
+        do { if !rows.hasMessages { try rows.decode() } } catch {
+            guard version.isOutdated else { throw error }
+            return self.current = nil
+        }
+        rows.deliver(into: block, split: open.index)
+        if block.count > 0 {
+            self.lender = rows
+            self.splits[open.index].progress.position = block[block.count - 1].position + 1
+            self.splits[open.index].activeScan = self.snapshot.number
+        }
+        if rows.isAtEnd { self.drain(open.index, open.file, hasRest: false) }
     }
 
     /// Returns the first record of a CSV file with its newline.
@@ -225,8 +275,8 @@ final class FollowingReader: FileStreamReader {
     }
 
     /// Delivers records from the open file, and closes the file when its end is reached.
-    private func read(_ open: OpenSplit, into block: MessageBlock) throws(ConnectorError) {
-        let (path, content) = (open.file.record.location, open.content)
+    private func read(_ open: OpenSplit, _ content: ContentReader, into block: MessageBlock) throws(ConnectorError) {
+        let path = open.file.record.location
         guard !self.cut(open, into: block, isAtEnd: false), self.cutter.hasCapacity else { return }
         do throws(ConnectorError) {
             var space = try unsafe self.cutter.space(of: path)
@@ -237,7 +287,9 @@ final class FollowingReader: FileStreamReader {
             let count = try unsafe content.read(into: space)
             if content.kind == .plain, space.count > 0 {
                 // If the file was truncated, the next scan locates its content.
-                guard count == space.count, try Self.isIntact(open) else { return self.current = nil }
+                guard count == space.count, try Self.isIntact(content, open.file.record) else {
+                    return self.current = nil
+                }
             }
             self.cutter.add(count)
             try self.cutter.checkIsLineDelimited(path)
@@ -250,13 +302,13 @@ final class FollowingReader: FileStreamReader {
 
     /// Returns whether a plain file still matches its fingerprint, which proves that it was not truncated before the
     /// last read.
-    private static func isIntact(_ open: OpenSplit) throws(ConnectorError) -> Bool {
-        let position = open.content.position
-        for case let digest? in [open.file.record.head, open.file.record.anchor] {
-            try open.content.seek(to: digest.offset)
-            guard digest.matches(try open.content.read(count: digest.length)) else { return false }
+    private static func isIntact(_ content: ContentReader, _ record: FileRecord) throws(ConnectorError) -> Bool {
+        let position = content.position
+        for case let digest? in [record.head, record.anchor] {
+            try content.seek(to: digest.offset)
+            guard digest.matches(try content.read(count: digest.length)) else { return false }
         }
-        try open.content.seek(to: position)
+        try content.seek(to: position)
         return true
     }
 
@@ -355,7 +407,7 @@ final class FollowingReader: FileStreamReader {
     func publish(_ positions: [StreamSplit]) {}
 
     func close() {
-        self.current = nil
+        (self.current, self.lender) = (nil, nil)
         self.queue = []
         self.snapshot = FollowedFiles.Snapshot()
         self.files.releaseFiles()

@@ -2,7 +2,8 @@ internal import ConnectorKit
 
 /// The source for `distributed-files` with `:follow true`, whose files grow and appear while the stream runs.
 ///
-/// Each file is a split. Positions are offsets in its content, after decompression and conversion to UTF-8.
+/// Each file is a split. Positions are offsets in its content, after decompression and conversion to UTF-8, or
+/// the row numbers of a typed file.
 struct FollowingSource: StreamSource, CapableSource {
     private let patterns: [String]
     private let ends: RecordEnds
@@ -17,7 +18,8 @@ struct FollowingSource: StreamSource, CapableSource {
         ends: RecordEnds,
         readsFolders: Bool = false,
         startsAtEnd: Bool = false,
-        rotates: Bool? = nil
+        rotates: Bool? = nil,
+        typed: TypedFiles? = nil
     ) {
         self.patterns = patterns
         self.ends = ends
@@ -27,7 +29,8 @@ struct FollowingSource: StreamSource, CapableSource {
             isRecursive: isRecursive,
             encoding: encoding,
             startsAtEnd: startsAtEnd,
-            rotates: rotates
+            rotates: rotates,
+            typed: typed
         )
     }
 

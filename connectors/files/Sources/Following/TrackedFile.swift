@@ -82,7 +82,7 @@ struct TrackedFile: Sendable {
     var isActiveAfterRotation: Bool { self.record.isActive && (self.isWrittenAfterRotation || !self.record.isAtHome) }
 
     /// Whether the content cannot grow, so that a last line without a newline is complete.
-    var isFinal: Bool { self.record.kind == .compressed || self.record.isCopy || self.isAbandoned }
+    var isFinal: Bool { self.record.kind.isWhole || self.record.isCopy || self.isAbandoned }
 
     var version: Version {
         Version(stamp: self.record.stamp, readableLength: self.readableLength, isFinal: self.isFinal)
@@ -119,6 +119,8 @@ extension FileRecord {
         holeEnd: Int64 = 0,
         checksAnchor: Bool = true
     ) -> ContentMatch {
+        // Bytes after the footer make a different file, whose rows need not continue those of this one.
+        if self.kind == .typed, file.stamp.size > self.stamp.size { return .different }
         guard let head = disk.bytes(of: file, at: self.head.offset, count: self.head.length) else { return .unknown }
         let hasHead = self.head.matches(head)
         guard checksAnchor, let anchor = self.anchor, anchor.end > 0 else { return hasHead ? .full : .different }

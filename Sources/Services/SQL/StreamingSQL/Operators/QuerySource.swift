@@ -151,6 +151,7 @@ final class QuerySource: ExternalSource {
         }
         self.consumed = decoded.consumed
         var result = ExternalRecords(consumed: decoded.consumed)
+        result.recordCount = decoded.recordCount
         result.rejected = decoded.rejected.filter { $0.record >= self.firstRecord }.map {
             RejectedRecord(
                 place: self.place(of: $0.record),
