@@ -167,6 +167,13 @@ class PythonOnNodes(harness.WithCluster):
     def test_a_stored_function_is_imported_when_it_is_created(self):
         self.assertIn("does not define none", self.sql("CREATE FUNCTION f() RETURNS INT LANGUAGE python AS 'code.py:none'", check=False))
 
+    def test_the_advice_for_a_stored_storage_key_works(self):
+        table = """CREATE TABLE lake (x INT) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake',
+                                                   'properties.azure_storage_account_key' = %s)"""
+
+        self.assertIn("write 'properties.azure_storage_account_key' = SECRET name", self.sql(table % "'k3y'", check=False))
+        self.sql("CREATE SECRET name AS 'k3y';" + table % "SECRET name")
+
     def test_a_node_does_not_read_its_own_files(self):
         self.write("own.py", CODE)
 

@@ -13,6 +13,11 @@ struct SQLSecretsTests {
         ("WITH ('properties.sasl.jaas.config' = 'ab')", "WITH ('properties.sasl.jaas.config' = '**')"),
         ("WITH ('properties.ssl.keystore.key' = 'ab')", "WITH ('properties.ssl.keystore.key' = '**')"),
         ("WITH ('properties.sasl.mechanism' = 'PLAIN')", "WITH ('properties.sasl.mechanism' = 'PLAIN')"),
+        (
+            "WITH ('properties.azure_storage_account_key' = 'ab')",
+            "WITH ('properties.azure_storage_account_key' = '**')"
+        ),
+        ("WITH (account_key = 'ab')", "WITH (account_key = 'ab')"),
         ("TO 'x' (token /* ' */ 'ab", "TO 'x' (token /* ' */ '**"),
         ("FROM f('x', secret => 'ab')", "FROM f('x', secret => '**')"),
         ("FROM 'https://me:pw@host/a@b'", "FROM 'https://*****@host/a@b'"),

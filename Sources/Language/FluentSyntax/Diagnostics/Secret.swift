@@ -7,6 +7,10 @@ package enum Secret {
         "authorization", "passphrase", "jaas", "oauthbearer-config", "keystore-key", "auth-user-info",
     ]
 
+    /// The endings of the keys of Azure's and Google's storage, in the options that are passed to a library.
+    private static let keySuffixes = ["account-key", "access-key", "master-key", "sas-key", "connection-string"]
+    private static let libraryPrefixes = ["properties-", "fsspec-", "azure-", "google-"]
+
     /// The SASL properties that stay visible after a prefix such as `kafka.` or `properties.`.
     private static let visibleSuffixes = [".sasl.mechanism", ".sasl.mechanisms", ".sasl.username"]
 
@@ -15,6 +19,11 @@ package enum Secret {
         let name = name.lowercased()
         if Self.contains("." + name, ".sasl."), !Self.visibleSuffixes.contains(where: name.hasSuffix) { return true }
         let hyphenated = String(name.map { $0 == "_" || $0 == "." ? "-" : $0 })
+        if Self.libraryPrefixes.contains(where: hyphenated.hasPrefix),
+            Self.keySuffixes.contains(where: hyphenated.hasSuffix)
+        {
+            return true
+        }
         return Self.marks.contains { Self.contains(hyphenated, $0) }
     }
 

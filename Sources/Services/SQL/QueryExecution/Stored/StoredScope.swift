@@ -153,8 +153,9 @@ final class StoredScope: StoredObjects {
         guard self.isInNewDefinition, !literal.isEmpty,
             Secret.isSecret(name, value: literal) || WebCredentials.areContained(in: literal, ofOption: name)
         else { return }
+        let written: String = name.contains(".") ? "'\(name)'" : name
         let target =
-            WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : name + " ="
+            WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : written + " ="
         let help = "run CREATE SECRET name AS '…', and write \(target) SECRET name"
         // Earlier releases accepted the credentials that only their names suggest, and a path cannot be a secret.
         guard Secret.isSecret(name, value: literal) else {
