@@ -23,6 +23,7 @@ def inverses(xs): return pc.divide_checked(60, xs)
 def upper(texts): return pc.utf8_upper(texts)
 def short(xs): return xs[1:]
 def evaluate(text): return eval(text)
+def shown(value): return ascii(value)
 def whole(record): return {"keys": sorted(record), "zero": record["x"] == 0}
 
 class Counter:
@@ -328,6 +329,16 @@ class PythonSteps(WithCode):
             with self.subTest(time):
                 self.assertIn({"x": 12, "at": 7000}, self.run_flow('(python "code.py:double" :on [:x] :as :x :returns "BIGINT")', time))
                 self.assertIn({"keys": ["at", "x"], "zero": True}, self.run_flow('(python "code.py:whole")', time))
+
+    def test_infinities_and_invalid_bytes_reach_the_function(self):
+        (self.directory / "bytes.txt").write_bytes(b"a\xff\n")
+        for time in "", ":time (lambda (line) 0)":
+            with self.subTest(time):
+                text = f"""(define-dataflow job (source lines (distributed-files "bytes.txt") {time})
+                             (flow results lines (map (lambda (line) [(* 1e308 10.0) (* -1e308 10.0) line])) (python "code.py:shown"))
+                             (sink results (stdout)))"""
+
+                self.assertIn("[inf, -inf, 'a\\udcff']", self.weir("run", self.write("job.fl", text)).stdout)
 
     def test_records_keep_their_event_time(self):
         steps = '(python "code.py:double" :on [:x] :as :y) (window (tumbling-window "4 s") (group-by [] (aggregate :y (sum :y))))'

@@ -12,6 +12,11 @@ package struct ValueJSON {
     /// This is used when users inspect actors.
     package var namesFunctions = false
 
+    /// Whether to write NaN, infinities and invalid bytes in the forms that Python's parser restores.
+    ///
+    /// An invalid byte becomes a lone surrogate, as with Python's error handler `surrogateescape`.
+    package var isForPython: Bool = false
+
     /// Whether parsing the text that was written gives a value whose text is the same.
     private(set) var isReversible = true
 
@@ -35,8 +40,10 @@ package struct ValueJSON {
         case .boolean: value.bits == 0 ? buffer.append("false") : buffer.append("true")
         case .integer: NumberText.append(value.integer, to: &buffer)
         case .longInteger: buffer.append(value.text)
-        case .float: buffer.append(utf8: value.float.isFinite ? FloatText.text(of: value.float) : "null")
-        case .string, .symbol, .keyword: Self.appendString(value.text, to: &buffer)
+        case .float where value.float.isFinite: buffer.append(utf8: FloatText.text(of: value.float))
+        case .float where !self.isForPython: buffer.append("null")
+        case .float: buffer.append(utf8: value.float.isNaN ? "NaN" : value.float < 0 ? "-Infinity" : "Infinity")
+        case .string, .symbol, .keyword: Self.appendString(value.text, to: &buffer, keepsBytes: self.isForPython)
         case .list, .set: try self.appendArray(value.elements, to: &buffer, depth: depth)
         case .map: try self.appendObject(value.pairs, to: &buffer, depth: depth)
         case .function:
@@ -127,7 +134,7 @@ package struct ValueJSON {
     private mutating func appendKey(_ key: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         // Different keys of other types, or with invalid bytes, can have the same text.
         if !key.isTextKey || !Self.isValidUTF8(key.text) { self.isReversible = false }
-        if key.isText { return Self.appendString(key.text, to: &buffer) }
+        if key.isText { return Self.appendString(key.text, to: &buffer, keepsBytes: self.isForPython) }
         var shown = ByteBuffer()
         try self.text.append(key, to: &shown)
         Self.appendString(shown.bytes, to: &buffer)
@@ -144,7 +151,7 @@ package struct ValueJSON {
     }
 
     /// Appends a quoted JSON string.
-    package static func appendString(_ text: Bytes, to buffer: inout ByteBuffer) {
+    package static func appendString(_ text: Bytes, to buffer: inout ByteBuffer, keepsBytes: Bool = false) {
         buffer.reserve(text.count + 2)
         buffer.append(UInt8(ascii: "\""))
         var offset = 0
@@ -160,7 +167,13 @@ package struct ValueJSON {
                 continue
             }
             let length = text.unitLength(at: offset)
-            if length == 1 { buffer.append("\u{FFFD}") } else { buffer.append(text.slice(offset, offset + length)) }
+            if length > 1 {
+                buffer.append(text.slice(offset, offset + length))
+            } else if keepsBytes {
+                buffer.append(utf8: "\\udc" + String(byte, radix: 16))
+            } else {
+                buffer.append("\u{FFFD}")
+            }
             offset &+= length
         }
         buffer.append(UInt8(ascii: "\""))

@@ -37,7 +37,7 @@ final class PythonStep: Sendable {
             throw QueryError("python", "cannot use \(call.target): \(error.message)", help: error.help, in: range)
         }
         self.inputs =
-            arguments.map { RecordOutput($0, .sql(.json), for: "python") }
+            arguments.map { RecordOutput($0, .python, for: "python") }
             + [RecordOutput(.whole(at: range), .value, for: "python")]
         self.result = Field(call.field ?? "result", type)
         self.form = call.field.map { .assigned($0, type) } ?? .single(.sql(type))

@@ -31,6 +31,8 @@ struct RecordOutput: Sendable {
         case element
         /// A map's field names in the format that ``RecordPadding`` reads, or NULL if the value is not a map.
         case fieldNames
+        /// JSON with the extensions through which Python receives every float and string unchanged.
+        case python
         case sql(SQLType)
     }
 
@@ -55,6 +57,7 @@ struct RecordOutput: Sendable {
         switch self.encoding {
         case .presence: [Field(self.value.name, .boolean)]
         case .number: [Field(self.value.name, Self.wideInteger), Field(self.value.name + " as float", .double)]
+        case .python: [Field(self.value.name, .text)]
         case .sql(let type): [Field(self.value.name, type)]
         default: [Field(self.value.name, .bytea)]
         }
@@ -111,6 +114,10 @@ struct RecordOutput: Sendable {
             buffer.append(littleEndian: UInt32(0))
             try ValueCodec.encode(value, into: &buffer)
             buffer.replace(at: 0, littleEndian: UInt32(truncatingIfNeeded: buffer.count - 4))
+        case .python:
+            var json = ValueJSON()
+            json.isForPython = true
+            try json.append(value, to: &buffer)
         case .fieldNames: try RecordPadding.appendNames(of: value, to: &buffer)
         default: try ValueCodec.encode(value, into: &buffer)
         }
