@@ -9,6 +9,25 @@ import harness
 import nodes
 import python_tools
 
+FRAGILE = '''
+import os, signal, queues
+
+class Queue(queues.Queue):
+    """Kills its parent or itself once, before or after the broker has received an acknowledgement."""
+    def acknowledge(self, split, position):
+        self.end("before")
+        super().acknowledge(split, position)
+        self.channel.queue_declare(self.name, passive=True)
+        self.end("after")
+    def end(self, moment):
+        for victim, pid in ("child", os.getpid()), ("parent", os.getppid()):
+            if os.path.exists(f"{victim}-{moment}"):
+                os.remove(f"{victim}-{moment}")
+                os.kill(pid, signal.SIGKILL)
+                signal.pause()
+'''
+# Each poll of an idle queue is a step, so only this many steps are tried.
+KILLED_STEP_LIMIT = 16
 COLUMNS = ":columns [[:id 'integer] [:name 'string]]"
 
 
@@ -74,8 +93,9 @@ class MariaDBContract(WithClass, contract.Contract):
         self.assertEqual(self.server.query("SELECT count(*) FROM exact"), [("3",)])
 
     def test_a_value_that_the_table_would_round_is_refused(self):
-        self.server.query("CREATE TABLE narrow (n INT, d DECIMAL(9, 2), day DATE, at DATETIME)")
+        self.server.query("CREATE TABLE narrow (n INT, d DECIMAL(9, 2), day DATE, at DATETIME, f FLOAT, x DOUBLE)")
         for column, lossy, exact in [("n DOUBLE", "2.7", "2"), ("d DOUBLE", "1.239", "0.1"),
+                                     ("f DOUBLE", "0.123456789", "0.1"), ("x BIGINT", 2**53 + 1, 2**53),
                                      ("day TIMESTAMP", "'2026-01-02 03:00:00'", "'2026-01-02'"),
                                      ("at TIMESTAMP", "'2026-01-02 03:00:00.5'", "'2026-01-02 03:00:00'")]:
             with self.subTest(column):
@@ -160,18 +180,34 @@ class RabbitMQContract(WithClass, contract.Contract):
         options = ["--state", f"{name}-state", "--resume", "--until-idle", "1s"]
         return output, text if language == "sql" else self.copying(self.call(name, "stream source"), sink, "stream"), options
 
+    def filled_queue(self):
+        name, bodies = self.new_table(), [json.dumps({"id": id, "name": text}) for id, text in contract.ROWS]
+        self.on_queue(name, f"channel.confirm_delivery()\nfor body in {bodies}: channel.basic_publish('', name, body)")
+        return name
+
+    def test_a_kill_around_an_acknowledgement_loses_no_message(self):
+        self.write("fragile.py", FRAGILE)
+        for moment in "parent-before", "parent-after", "child-before", "child-after":
+            with self.subTest(moment):
+                output, text, options = self.reading("sql", name := self.filled_queue())
+                text, flag = text.replace("queues.py", "fragile.py"), self.write(moment, "")
+                self.run_job(text, "stream", *options, statuses=(0, 1, -9))
+                self.assertFalse(os.path.exists(self.directory / flag))
+
+                self.run_job(text, "stream", *options)
+
+                self.assertEqual((sorted(set(self.output(output))), self.read(name)), (contract.ROWS, []))
+
     def test_a_killed_stream_acknowledges_only_what_it_has_stored(self):
         steps = [0]
         for step in steps:
             with self.subTest(step=step):
-                name = self.new_table()
-                bodies = [json.dumps({"id": id, "name": text}) for id, text in contract.ROWS]
-                self.on_queue(name, f"channel.confirm_delivery()\nfor body in {bodies}: channel.basic_publish('', name, body)")
+                name = self.filled_queue()
                 output, text, options = self.reading("sql", name)
                 log = self.directory / f"{name}.steps"
                 self.run_job(text, "stream", *options, statuses=(0, -9), LD_PRELOAD=str(self.killer), WEIR_STEP_LOG=str(log),
                              WEIR_KILL_STEP=str(step))
-                steps += [] if step else range(1, log.stat().st_size + 1)
+                steps += [] if step else range(1, log.stat().st_size + 1, log.stat().st_size // KILLED_STEP_LIMIT + 1)
 
                 self.run_job(text, "stream", *options)
 

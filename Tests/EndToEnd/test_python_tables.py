@@ -120,11 +120,36 @@ class PythonTables(python_tools.WithPython):
         self.assertIn("more than 2 decimal places", self.error(database("(n DECIMAL(9, 2))") + "FROM t"))
         self.assertEqual(self.rows(database("(n DECIMAL(9, 3))") + "FROM t"), ["1.239"])
 
-    def test_an_upsert_into_delta_does_not_truncate(self):
-        table = "CREATE TABLE t (k INT PRIMARY KEY, n %s) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake');"
-        self.weir("sql", table % "BIGINT" + "INSERT INTO t VALUES (1, 5)")
+    def test_a_value_that_sqlite_would_round_is_refused(self):
+        with sqlite3.connect(self.directory / "shop.db") as connection:
+            connection.execute("CREATE TABLE narrow (r REAL, n NUMERIC, s TEXT)")
+        for column, lossy, exact in [("r BIGINT", 2**53 + 1, 2**53), ("n DECIMAL(30, 2)", "1234567890123456.78", "0.1"),
+                                     ("s DOUBLE", "0.30000000000000004", "0.3")]:
+            with self.subTest(column):
+                insert = database(f"({column})", table="narrow") + "INSERT INTO t VALUES ('%s')"
 
-        self.assertIn("truncated", self.error(table % "DOUBLE" + "INSERT INTO t VALUES (1, 6.9)"))
+                self.assertIn("would round", self.error(insert % lossy))
+                self.weir("sql", insert % exact)
+
+    def test_a_value_that_postgresql_would_round_is_refused(self):
+        with postgres_server.Server() as server:
+            server.sql('CREATE SCHEMA s; CREATE TABLE s."Narrow" (n INT, d NUMERIC(9, 2), r REAL, at TIMESTAMP(0))')
+            for column, lossy, exact in [("n DOUBLE", "2.7", "2"), ("d DECIMAL(9, 3)", "1.239", "0.1"), ("r DOUBLE", "0.123456789", "0.1"),
+                                         ("at TIMESTAMP", "2026-01-02 03:00:00.5", "2026-01-02 03:00:00")]:
+                with self.subTest(column):
+                    insert = f"""CREATE TABLE t ({column}) WITH (connector = 'python', class = 'weir:Database',
+                        'properties.driver' = 'adbc_driver_postgresql', 'properties.uri' = '{server.url()}',
+                        'properties.table' = 's.Narrow'); INSERT INTO t VALUES """
+
+                    self.assertIn("would round", self.error(f"{insert} ('{lossy}')"))
+                    self.weir("sql", f"{insert} ('{exact}')")
+
+    def test_a_value_that_delta_would_round_is_refused(self):
+        table = "CREATE TABLE t (k INT %s, n %s) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake');"
+        self.weir("sql", table % ("", "DECIMAL(9, 1)") + "INSERT INTO t VALUES (1, 5)")
+
+        for key in "", "PRIMARY KEY":
+            self.assertIn("would round 6.25", self.error(table % (key, "DOUBLE") + "INSERT INTO t VALUES (1, 6.25)"))
 
     def test_a_stream_resumes_at_its_positions_in_both_languages(self):
         self.write("job.fl", """(define-stream-processor copy :source (python-table "tables.py:Numbers" :follow true) :time :n

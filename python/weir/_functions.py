@@ -1,7 +1,7 @@
-"""The calls of plain, asynchronous and vectorised functions."""
+"""The calls of plain and vectorised functions."""
 
-import asyncio
 import functools
+import importlib
 import inspect
 import itertools
 import json
@@ -22,12 +22,6 @@ FATAL = (MemoryError, ImportError, UsageError)
 
 
 @functools.cache
-def event_loop() -> asyncio.AbstractEventLoop:
-    """Returns the loop that lasts as long as the process, so that a class can keep its connections."""
-    return asyncio.new_event_loop()
-
-
-@functools.cache
 def instance(target: str) -> Any:
     """Returns a function, or the only instance of a class."""
     found = load(target)
@@ -35,12 +29,7 @@ def instance(target: str) -> Any:
         return found
     if not any("__call__" in vars(base) for base in found.__mro__):
         raise UsageError(f"the class {found.__name__} needs the method __call__")
-
-    async def construct() -> Any:
-        return found()
-
-    # The clients of some libraries can be created only in a running loop.
-    return event_loop().run_until_complete(construct()) if inspect.iscoroutinefunction(found.__call__) else found()
+    return importlib.import_module("weir._awaiting").construct(found) if inspect.iscoroutinefunction(found.__call__) else found()
 
 
 def pause(attempt: int) -> float:
@@ -90,12 +79,13 @@ class Function:
         if self.is_vectorized:
             if self.parses_json:
                 columns = [self.inferred(self.arguments(column, "JSON")) for column in columns]
-            result = pa.concat_arrays(self.bisect(columns, 0, count))
+            pieces = self.bisect(columns, 0, count)
+            result = pieces[0] if len(pieces) == 1 else pa.concat_arrays(pieces)
         else:
             lists = [self.arguments(column, parameter) for column, parameter in zip(columns, self.parameters, strict=True)]
             rows = zip(*lists, strict=True) if lists else itertools.repeat((), count)
             if self.is_async:
-                event_loop().run_until_complete(self.call_concurrently(rows, count))
+                importlib.import_module("weir._awaiting").call_concurrently(self, rows, count)
             else:
                 self.call_each(rows)
             result = self.converted(self.values)
@@ -155,35 +145,6 @@ class Function:
                 error = later
         raise error
 
-    async def call_concurrently(self, rows: Iterable[tuple[Any, ...]], count: int) -> None:
-        self.values = [None] * count
-        pending = ((row, arguments) for row, arguments in enumerate(rows) if row not in self.errors)
-
-        async def work() -> None:
-            for row, arguments in pending:
-                await self.call_async(row, arguments)
-
-        await asyncio.gather(*(work() for _ in range(min(self.concurrency, count))))
-
-    async def call_async(self, row: int, arguments: tuple[Any, ...]) -> None:
-        for attempt in range(self.retries + 1):
-            started = time.monotonic()
-            try:
-                self.values[row] = await asyncio.wait_for(self.call(*arguments), self.timeout)
-                return
-            except FATAL:
-                raise
-            except (Exception, asyncio.CancelledError) as error:
-                if attempt == self.retries:
-                    is_late = isinstance(error, asyncio.TimeoutError) and time.monotonic() - started >= self.timeout
-                    self.errors[row] = (
-                        f"did not return within its timeout of {self.timeout:g} s" if is_late else f"raised {describe(error)}"
-                    )
-                    return
-            finally:
-                self.attempts += 1
-            await asyncio.sleep(pause(attempt))
-
     def column(self, values: list[Any]) -> pa.Array:
         return self.result.column([None if value is None else json_text(value) for value in values] if self.writes_json else values)
 
@@ -213,7 +174,7 @@ class Function:
         """Calls a vectorised function, and calls it with fewer rows until each exception belongs to one row."""
         self.attempts += 1
         try:
-            result = self.call_vectorized([column.slice(start, count) for column in columns])
+            result = self.call_vectorized([column if count == len(column) else column.slice(start, count) for column in columns])
         except FATAL:
             raise
         except Exception as error:

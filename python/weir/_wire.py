@@ -17,6 +17,8 @@ SCALARS = {
     "JSON": pa.string(), "BYTEA": pa.binary(), "DATE": pa.date32(), "TIME": pa.time64("us"), "TIMESTAMP": pa.timestamp("us"),
     "TIMESTAMPTZ": pa.timestamp("us", "UTC"), "INTERVAL": pa.month_day_nano_interval(),
 }
+TEXTS = (pa.string(), pa.binary())
+FIRST_OFFSET = pa.py_buffer(bytes(4))
 WORD = struct.Struct("<Q")
 LENGTHS = struct.Struct("<II")
 BODY_BYTES_LIMIT = 1 << 29
@@ -95,7 +97,7 @@ class Reader:
             children = [self.column(member.type) for member in kind]
         else:
             buffers.append(self.buffer())
-            if kind in (pa.string(), pa.binary()):
+            if kind in TEXTS:
                 buffers.append(self.buffer())
             elif kind.num_fields:
                 children = [self.column(kind.field(0).type)]
@@ -105,8 +107,8 @@ class Reader:
 def write_column(array: pa.Array, parts: Parts) -> None:
     """Appends a column, whose type must be one that `arrow_type` returns."""
     kind = array.type
-    if array.offset or kind.num_fields:
-        # The copy starts at offset 0, and so do its children.
+    if array.offset or kind.num_fields or kind in TEXTS and len(array) and array.buffers()[1].slice(0, 4) != FIRST_OFFSET:
+        # The copy starts at offset 0, and so do its children and texts.
         array = pa.concat_arrays([array])
     parts.append(WORD.pack(len(array)))
     validity, *values = array.buffers()[:kind.num_buffers]

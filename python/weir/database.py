@@ -3,16 +3,15 @@
 import contextlib
 import datetime
 import decimal
-import fractions
 import importlib
 import json
-import math
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 import pyarrow as pa
 
+from weir._rounding import affinity, first_rounded
 from weir._values import Converter, json_text, with_dictionaries
 from weir._wire import UsageError, sql_type
 from weir.interfaces import Table, TransientError
@@ -60,17 +59,6 @@ def declared(column: pa.Array, kind: pa.DataType) -> pa.Array:
     return converted
 
 
-def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
-    """Returns whether MySQL would round a value in a column with the given type and decimal places, even in its strict mode."""
-    if isinstance(value, datetime.datetime) and kind == "date":
-        return value.time() != datetime.time()
-    if isinstance(value, datetime.datetime | datetime.time):
-        return scale is not None and value.microsecond % 10 ** (6 - min(scale, 6)) != 0
-    if isinstance(value, float | decimal.Decimal) and scale is not None:
-        return bool(fractions.Fraction(str(value)) * 10**scale % 1) if math.isfinite(value) else False
-    return False
-
-
 class Database:
     """Reads, appends and upserts rows. The properties other than `driver`, `table`, `query` and `uri` are passed to `connect`."""
 
@@ -93,7 +81,7 @@ class Database:
         with self.classifying():
             self.connection = self.driver.connect(*arguments, **options)
         self.is_checked = False
-        # The type and the decimal places of each column of a table of MySQL.
+        # The type and the decimal places of each column of the written table.
         self.scales: dict[str, tuple[str, int | None]] = {}
         if self.dialect == "mysql":
             # Otherwise the server may cut a value that does not fit, and shift times by its zone.
@@ -165,11 +153,24 @@ class Database:
     # Writing
 
     def check_table(self) -> None:
-        """Refuses a table of MySQL that would silently keep uncommitted or duplicate rows."""
         if self.name is None:
             raise UsageError("a query cannot be written; set the property table")
-        if self.dialect != "mysql" or self.is_checked:
+        if self.is_checked:
             return
+        if self.dialect == "mysql":
+            self.check_mysql_table()
+        elif self.dialect == "postgres":
+            query = """SELECT column_name::TEXT, data_type::TEXT, COALESCE(numeric_scale, datetime_precision)::INT
+                       FROM information_schema.columns WHERE to_regclass(\0::TEXT) = (SELECT c.oid FROM pg_class c
+                       JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = table_schema AND relname = table_name)"""
+            self.scales = {column.lower(): (kind, scale) for column, kind, scale in self.execute(query, self.name)[0]}
+        elif self.dialect == "sqlite":
+            rows, _ = self.execute("SELECT name, lower(type) FROM pragma_table_info(\0)", self.table.properties["table"].split(".")[-1])
+            self.scales = {column.lower(): (affinity(kind), None) for column, kind in rows}
+        self.is_checked = True
+
+    def check_mysql_table(self) -> None:
+        """Refuses a table that would silently keep uncommitted or duplicate rows."""
         *database, name = self.table.properties["table"].split(".")
         place = "WHERE table_schema = COALESCE(NULLIF(\0, ''), DATABASE()) AND table_name = \0"
         engines = "SELECT transactions FROM information_schema.tables JOIN information_schema.engines USING (engine) "
@@ -193,15 +194,12 @@ class Database:
             if column.lower() in key and collation and not collation.endswith(("nopad_bin", "0900_bin")):
                 print(f"warning: the key {column} of {self.name} has the collation {collation}, so distinct keys may overwrite each other; "
                       "use utf8mb4_nopad_bin in MariaDB, or utf8mb4_0900_bin in MySQL", file=sys.stderr)
-        self.is_checked = True
 
     def apply(self, text: str, batch: pa.RecordBatch) -> None:
         self.check_table()
         for name, column in zip(batch.schema.names, batch.columns, strict=True):
-            is_fractional = pa.types.is_floating(column.type) or pa.types.is_decimal(column.type) or pa.types.is_temporal(column.type)
-            for value in column.to_pylist() if is_fractional and name.lower() in self.scales else []:
-                if loses_digits(value, *self.scales[name.lower()]):
-                    raise UsageError(f"the column {name} of {self.name} would round {value}; round it in the query, or alter the column")
+            if name.lower() in self.scales and (value := first_rounded(column, *self.scales[name.lower()])) is not None:
+                raise UsageError(f"the column {name} of {self.name} would round {value}; round it in the query, or alter the column")
         with self.classifying(), contextlib.closing(self.connection.cursor()) as cursor:
             cursor.executemany(self.statement(text), batch if self.is_adbc else list(zip(*map(self.values, batch.columns), strict=True)))
 

@@ -7,6 +7,7 @@ from typing import IO, Any
 
 import pyarrow as pa
 
+from weir._rounding import first_rounded
 from weir._wire import UsageError
 from weir.interfaces import Table, TransientError
 
@@ -17,6 +18,12 @@ NUMBER = "weir_number"
 
 def quoted(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
+
+
+def precision(kind: pa.DataType) -> tuple[str, int | None]:
+    """Returns the name of a type as `first_rounded` knows it, and its decimal places."""
+    names = {pa.float32(): "real", pa.float64(): "double", pa.date32(): "date"}
+    return names.get(kind, ""), kind.scale if pa.types.is_decimal(kind) else 0 if pa.types.is_integer(kind) else None
 
 
 class Delta:
@@ -32,6 +39,8 @@ class Delta:
         self.lake = importlib.import_module("deltalake")
         # The version whose marker was read, so that deltalake detects a later commit with the same identity.
         self.snapshot: Any = None
+        # The types of the stored columns, by their names in lower case.
+        self.kinds: dict[str, pa.DataType] = {}
         self.spool: tuple[IO[bytes], pa.ipc.RecordBatchStreamWriter] | None = None
 
     def open(self) -> Any:
@@ -50,6 +59,13 @@ class Delta:
         yield from self.open().to_pyarrow_dataset().to_batches(columns=names)
 
     def add(self, batch: pa.RecordBatch, is_deleted: bool) -> None:
+        if self.spool is None:
+            stored = pa.schema((self.snapshot or self.open_for_writing()).schema().to_arrow())
+            self.kinds = {field.name.lower(): field.type for field in stored}
+        for name, column in zip(batch.schema.names, batch.columns, strict=True):
+            kind = self.kinds.get(name.lower(), column.type)
+            if kind != column.type and (value := first_rounded(column, *precision(kind))) is not None:
+                raise UsageError(f"the column {name} of {self.path} would round {value}; round it in the query")
         if self.table.primary_key:
             batch = batch.append_column(IS_DELETED, pa.repeat(is_deleted, len(batch)))
         if self.spool is None:
@@ -68,9 +84,7 @@ class Delta:
     def merge(self, target: Any, changes: pa.Table, properties: Any) -> None:
         key = list(self.table.primary_key)
         # A merge would silently truncate a value that does not fit its column.
-        stored = pa.schema(target.schema().to_arrow())
-        kinds = {field.name.lower(): field.type for field in stored}
-        changes = changes.cast(pa.schema([(field.name, kinds.get(field.name.lower(), field.type)) for field in changes.schema]))
+        changes = changes.cast(pa.schema([(field.name, self.kinds.get(field.name.lower(), field.type)) for field in changes.schema]))
         numbered = changes.select(key).append_column(NUMBER, pa.array(range(len(changes)), pa.int64()))
         latest = changes.take(numbered.group_by(key).aggregate([(NUMBER, "max")]).column(f"{NUMBER}_max"))
         values = {quoted(name): f"s.{quoted(name)}" for name in changes.schema.names if name != IS_DELETED}

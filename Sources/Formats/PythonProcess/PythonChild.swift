@@ -13,6 +13,9 @@ package final class PythonChild: @unchecked Sendable {
     /// The time that imports and constructors may take, which includes the download of a model.
     package static let loadingMilliseconds: Int64 = 600_000
 
+    /// The size of the largest body that is copied behind its header.
+    private static let joinedBytesLimit: Int = 256 << 10
+
     /// The packages on PyPI whose names differ from those of their modules.
     private static let packages: [String: String] = [
         "sklearn": "scikit-learn", "yaml": "PyYAML", "cv2": "opencv-python", "PIL": "pillow", "bs4": "beautifulsoup4",
@@ -73,9 +76,14 @@ package final class PythonChild: @unchecked Sendable {
         guard exchange(&self.isIdle, with: false) else { throw self.failure(.closed, timeoutMilliseconds) }
         let text = [UInt8](header.text.utf8)
         let sizes: UInt64 = UInt64(text.count) | UInt64(body?.count ?? 0) << 32
-        let head = Buffer(copying: (0..<8).map { UInt8(truncatingIfNeeded: sizes >> (8 * $0)) } + text)
+        // A single write wakes the process only once.
+        let isJoined: Bool = (body?.count ?? 0) <= Self.joinedBytesLimit
+        var head = TextWriter()
+        for index in 0..<8 { head.append(byte: UInt8(truncatingIfNeeded: sizes >> (8 * index))) }
+        for byte in text { head.append(byte: byte) }
+        if isJoined, let body { head.append(body) }
         defer { extendLifetime(head) }
-        for bytes in [head.bytes, body].compactMap(\.self) {
+        for bytes in [head.bytes, isJoined ? nil : body].compactMap(\.self) {
             do {
                 let part = unsafe UnsafeRawBufferPointer(start: bytes.base, count: bytes.count)
                 try unsafe self.process.send(

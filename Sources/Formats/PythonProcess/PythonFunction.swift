@@ -85,10 +85,7 @@ package final class PythonFunction: Sendable {
     }
 
     /// Imports the function, without constructing a class.
-    package func check() throws(PythonFailure) {
-        let request = JSONValue(["op": .string("import"), "target": .string(self.code.target)])
-        _ = try PythonChild(self.code).request(request, timeoutMilliseconds: PythonChild.loadingMilliseconds)
-    }
+    package func check() throws(PythonFailure) { _ = try SpareChild.examine(self.code, operation: "import") }
 
     /// Calls the function for each row.
     ///

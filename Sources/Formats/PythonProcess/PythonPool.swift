@@ -38,7 +38,7 @@ package final class PythonPool: Sendable {
     ) throws(PythonFailure) -> Value {
         var found: PythonChild? = self.idle.withLock { $0.popLast() }
         while found?.isUsable == false { found = self.idle.withLock { $0.popLast() } }
-        let child: PythonChild = if let found { found } else { try PythonChild(self.code) }
+        let child: PythonChild = if let found { found } else { try SpareChild.adoptOrStart(self.code) }
         let value: Value = try body(child)
         self.idle.withLock { $0.append(child) }
         return value

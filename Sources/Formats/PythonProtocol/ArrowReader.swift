@@ -67,7 +67,13 @@ package struct ArrowReader {
             var column = Column(.bytes, count: count)
             let (texts, positions) = (column.texts, ends.rows)
             for row in 0..<count { texts[row] = TextView(padded: data[positions.range(at: row)]) }
-            extendLifetime(ends)
+            defer { extendLifetime(ends) }
+            if type != .bytea, !Self.areTexts(data, ends) {
+                // The bytes of a NULL are arbitrary.
+                guard (0..<count).allSatisfy({ nulls?.bytes[$0] == 1 || Self.isUTF8(texts.bytes(at: $0)) }) else {
+                    throw .malformed("a text is not valid UTF-8")
+                }
+            }
             column.owners = [self.body]
             return column
         }
@@ -103,12 +109,7 @@ package struct ArrowReader {
                 column.int64s, type == .date ? Self.days : type == .time ? Self.times : Self.instants
             )
             guard (0..<column.count).allSatisfy({ range.contains(values[$0]) }) else { throw .outOfRange(type) }
-        case .text, .json:
-            let texts: Cells<TextView> = column.texts
-            guard (0..<column.count).allSatisfy({ Self.isUTF8(texts.bytes(at: $0)) }) else {
-                throw .malformed("a text is not valid UTF-8")
-            }
-            guard type == .json else { return }
+        case .json:
             do { _ = try TextConversion.parse(column, as: .json, isLenient: false) } catch {
                 throw PythonFailure(.invalid, error.message)
             }
@@ -116,10 +117,16 @@ package struct ArrowReader {
         }
     }
 
+    /// Returns whether the bytes are UTF-8, and no text ends inside a character.
+    private static func areTexts(_ data: Bytes, _ ends: Selection) -> Bool {
+        let positions: Cells<UInt32> = ends.rows
+        return self.isUTF8(data)
+            && (0..<ends.count).allSatisfy { positions[$0] == data.count || data[Int(positions[$0])] & 0xC0 != 0x80 }
+    }
+
     private static func isUTF8(_ text: Bytes) -> Bool {
-        var union: UInt8 = 0
-        for index in 0..<text.count { union |= text[index] }
-        return union < 0x80 || String(validating: text.array, as: UTF8.self) != nil
+        let bytes = unsafe UnsafeBufferPointer(start: text.base.assumingMemoryBound(to: UInt8.self), count: text.count)
+        return unsafe (try? UTF8Span(validating: Span(_unsafeElements: bytes))) != nil
     }
 
     /// Reads offsets that start at 0 and never decrease, and returns all but the first.

@@ -58,9 +58,8 @@ struct PythonClass: Sendable {
         var methods: Set<String>? = Self.known.withLock { $0[self.code] }
         if methods == nil {
             do throws(PythonFailure) {
-                let request = JSONValue(["op": .string("describe"), "target": .string(self.code.target)])
                 let reply: PythonReply = try Self.retrying { () throws(PythonFailure) in
-                    try PythonChild(self.code).request(request, timeoutMilliseconds: PythonChild.loadingMilliseconds)
+                    try SpareChild.examine(self.code, operation: "describe")
                 }
                 methods = Set(try reply.texts("methods"))
             } catch {
@@ -89,10 +88,9 @@ struct PythonClass: Sendable {
 
     func connectorError(_ failure: PythonFailure) -> ConnectorError {
         let message: String = failure.queryError(in: self.subject).description
+        let fault: JobFault = failure.isProcessLost ? .childLost : .other
         return failure.kind == .transient || failure.kind == .cancelled
-            ? ConnectorError(.external, retry: .after(.seconds(1)), message).with(
-                failure.isProcessLost ? .childLost : .other
-            )
+            ? ConnectorError(.external, retry: .after(.seconds(1)), message).with(fault)
             : ConnectorError(.user, retry: .never, message)
     }
 }
@@ -112,7 +110,7 @@ final class PythonInstance {
         schema: RowSchema?,
         isInterrupted: @escaping @Sendable () -> Bool = { false }
     ) throws(PythonFailure) {
-        self.child = try PythonChild(owner.code, isInterrupted: isInterrupted)
+        self.child = try SpareChild.adoptOrStart(owner.code, isInterrupted: isInterrupted)
         self.timeoutMilliseconds = owner.timeoutMilliseconds
         var properties: [JSONValue.Member] = []
         if case .map(let entries)? = owner.call.options["properties"] {

@@ -1,0 +1,61 @@
+"""The detection of values that a database would round without an error."""
+
+import datetime
+import decimal
+import fractions
+import math
+import struct
+from typing import Any
+
+import pyarrow as pa
+
+# The binary types by the names of MySQL and PostgreSQL, with their formats and the decimal digits that they always keep.
+FLOATS = {"float": ("f", 6), "real": ("f", 6), "double": ("d", 15), "double precision": ("d", 15), "affinity": ("d", 15)}
+
+
+def affinity(declared: str) -> str:
+    """Returns how a column of SQLite stores numbers; `affinity` means as doubles unless they are integers."""
+    if "int" in declared:
+        return "affinity"
+    if any(word in declared for word in ("char", "clob", "text")):
+        return "text affinity"
+    if not declared or "blob" in declared:
+        return "blob"
+    return "double" if any(word in declared for word in ("real", "floa", "doub")) else "affinity"
+
+
+def fits_float(value: int | float | decimal.Decimal, form: str, digits: int) -> bool:
+    """Returns whether a binary type stores the value, or a number that prints as the value."""
+    try:
+        stored = struct.unpack(form, struct.pack(form, float(value)))[0]
+    except OverflowError:
+        return False
+    return bool(stored == value or decimal.Decimal(f"{stored:.{digits}g}") == decimal.Decimal(str(value)))
+
+
+def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
+    """Returns whether a column with the given type and decimal places would round a value."""
+    if isinstance(value, datetime.datetime) and kind == "date":
+        return value.time() != datetime.time()
+    if isinstance(value, datetime.datetime | datetime.time):
+        return scale is not None and value.microsecond % 10 ** (6 - min(scale, 6)) != 0
+    if not isinstance(value, int | float | decimal.Decimal) or not math.isfinite(value):
+        return False
+    if scale is not None and fractions.Fraction(str(value)) * fractions.Fraction(10) ** scale % 1:
+        return True
+    if kind == "text affinity":
+        return isinstance(value, float) and float(f"{value:.15g}") != value
+    is_integer = kind == "affinity" and value == int(value) and abs(int(value)) < 2**63
+    return kind in FLOATS and not is_integer and not fits_float(value, *FLOATS[kind])
+
+
+def first_rounded(column: pa.Array, kind: str, scale: int | None) -> Any:
+    """Returns the first value that the database's column would round, or None."""
+    types = pa.types
+    if types.is_integer(column.type):
+        may_round = kind in FLOATS and kind != "affinity"
+    elif types.is_floating(column.type):
+        may_round = scale is not None or kind in ("float", "real", "text affinity")
+    else:
+        may_round = types.is_decimal(column.type) or types.is_timestamp(column.type) or types.is_time(column.type)
+    return next((value for value in column.to_pylist() if loses_digits(value, kind, scale)), None) if may_round else None
