@@ -335,7 +335,7 @@ class PythonSteps(WithCode):
         for time in "", ":time (lambda (line) 0)":
             with self.subTest(time):
                 text = f"""(define-dataflow job (source lines (distributed-files "bytes.txt") {time})
-                             (flow results lines (map (lambda (line) [(* 1e308 10.0) (* -1e308 10.0) line])) (python "code.py:shown"))
+                             (flow results lines (map (lambda (line) [(* 1.0e308 10.0) (* -1.0e308 10.0) line])) (python "code.py:shown"))
                              (sink results (stdout)))"""
 
                 self.assertIn("[inf, -inf, 'a\\udcff']", self.weir("run", self.write("job.fl", text)).stdout)
