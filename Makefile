@@ -490,7 +490,7 @@ verify-part-s3-output:
 	$(LONG_TESTS) -k S3BatchOutput -k S3StreamOutput -k S3ClusterOutput
 
 verify-part-s3-input: sql-tools
-	$(LONG_TESTS) -k S3Input
+	$(LONG_TESTS) -k S3Input -k ParquetInBucket
 	scripts/with-suite bench-s3 $(SUITES)/tpch $(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter cluster --scale 0.01
 
 verify-part-connectors:

@@ -11,6 +11,7 @@ import tempfile
 import time
 import unittest
 
+import harness
 import nodes
 import pgwire
 import s3server
@@ -184,13 +185,34 @@ class ParquetInFolder(Folder, unittest.TestCase):
         self.assertEqual(self.ids(), [0, 0, 1])
 
     def test_a_change_between_the_fingerprinted_ranges_gets_a_warning(self):
-        content = numbers(0, 5000, "(compression 'none')")
+        content = numbers(0, 20_000, "(compression 'none')")
         self.put("a.parquet", content)
         self.resume(self.sql())
         self.put("a.parquet", content[:9000] + b"\xff" + content[9001:])
 
-        with self.started(self.sql()) as process:
-            self.assertTrue(any("a.parquet' was modified" in line for line in process.stderr))
+        self.assertIn("a.parquet' was modified", self.resume(self.sql().replace("follow =", "rotates = true, follow =")))
+
+    def test_a_replaced_file_with_the_same_size_and_start_is_read_again(self):
+        wide = ", ".join(f"0 AS c{index}" for index in range(9))
+        for first in 0, 1:
+            self.put("a.parquet", parquet(f"SELECT i AS pad, {first} AS id, {wide} FROM range(2000) t(i)", "(compression 'none')"))
+            self.resume(self.sql())
+
+        self.assertEqual(self.ids(), [0] * 2000 + [1] * 2000)
+
+    def test_a_structure_without_a_declared_member_is_refused(self):
+        self.put("a.parquet", parquet("SELECT 1 AS id, [{'p': 3, 'q': 4}] AS s"))
+
+        self.assertIn("none of the members", self.resume(self.sql("id INT, s STRUCT(a INT, b INT)[]"), code=1))
+
+    def test_the_advice_for_a_row_without_a_time_works(self):
+        self.put("a.parquet", parquet("SELECT i AS id, to_timestamp(nullif(i, 1)) AS ts FROM range(3) t(i)"))
+        windows = "(SELECT count(*) AS id FROM TUMBLE(t, ts, INTERVAL '1 s') GROUP BY window_start)"
+        program = self.sql("id INT, ts TIMESTAMPTZ, WATERMARK FOR ts AS ts").replace("(FROM t)", windows)
+
+        self.assertIn("on_error = 'skip'", self.resume(program, code=1))
+        self.resume(program.replace("follow =", "on_error = 'skip', follow ="))
+        self.assertEqual(self.ids()[:1], [1])
 
     def test_latest_skips_complete_files_and_an_abandoned_file_gets_a_warning(self):
         self.put("a.parquet", numbers(0, 1))
@@ -215,6 +237,7 @@ class ParquetInFolder(Folder, unittest.TestCase):
         self.assertEqual(self.rows(), [{"id": 0, "odd": 0}, {"id": 1, "odd": 1}])
 
 
+@harness.long_test
 class ParquetInBucket(Folder, unittest.TestCase):
     def setUp(self):
         super().setUp()

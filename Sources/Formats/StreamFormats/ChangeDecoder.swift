@@ -49,10 +49,15 @@ package final class ChangeDecoder {
 
     /// The decoder of records, or nil if each block or message is an encoded batch, whose offsets count rows.
     private let decoding: RecordDecoding?
+    package var hasBatches: Bool { self.decoding == nil }
     private let storages: [Storage]
     private var folders: FolderDecoding?
     private var input: Input?
     private var consumed = 0
+
+    /// The most records in one result, unless the input consists of batches.
+    package var recordLimit: Int = .max
+
     /// The current file and the offset of its first record.
     private var file: (resource: String, firstRecord: Int64)?
     /// The split that the current block belongs to, if its file has not been opened yet.
@@ -121,7 +126,7 @@ package final class ChangeDecoder {
         let start = max(self.consumed, Int(min((self.file?.firstRecord ?? 0) - block.position, Int64(block.count))))
         let lines = RecordText(
             linesOf: bytes[start..<bytes.count],
-            limit: decoding.recordLimit,
+            limit: min(decoding.recordLimit, self.recordLimit),
             bytesLimit: Self.batchBytes
         )
         self.consumed = min(start + lines.byteCount, bytes.count)
@@ -137,7 +142,7 @@ package final class ChangeDecoder {
 
     private func nextMessages(of block: MessageBlock, _ decoding: RecordDecoding) throws(QueryError) -> DecodedChanges {
         let first = self.consumed
-        let limit = min(block.count, first + decoding.recordLimit)
+        let limit = min(block.count, first + min(decoding.recordLimit, self.recordLimit))
         var (end, byteCount) = (first, 0)
         let isByFile = self.folders != nil
         while end < limit, byteCount < Self.batchBytes, !isByFile || block[end].split == block[first].split {

@@ -181,9 +181,9 @@ package struct StreamFormats: Sendable {
         _ options: StreamOptions,
         fields: [Field]
     ) throws(QueryError) -> StreamInputTable {
-        guard options.onError == .fail else {
-            let message = "cannot follow '\(options.paths.first ?? "")': on_error is not supported for Parquet"
-            throw QueryError("unsupported", message, help: "remove the option")
+        guard options.onError == .fail || options.onError == .skip else {
+            let message = "cannot follow '\(options.paths.first ?? "")': the rows of Parquet cannot be dead letters"
+            throw QueryError("unsupported", message, help: "set on_error = 'skip'")
         }
         _ = try Self.metadata(of: reference, hasMessages: false)
         var options = options

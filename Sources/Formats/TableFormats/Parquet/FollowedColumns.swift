@@ -67,9 +67,23 @@ package struct FollowedColumns {
         return ProjectedTable(stored, fields: self.fields, origins: origins, source: source, remoteFiles: [])
     }
 
+    /// Returns whether a cast would give the members of a structure other names.
+    private static func isCastByPosition(_ stored: SQLType, _ declared: SQLType) -> Bool {
+        guard case .structure(let own) = stored, case .structure(let wanted) = declared else {
+            return zip(stored.children, declared.children).contains(where: self.isCastByPosition)
+        }
+        let pairs = zip(wanted, own.map(\.name).places(of: wanted.map(\.name))).compactMap { member, place in
+            place.map { (own[$0].type, member.type) }
+        }
+        return pairs.isEmpty || pairs.contains(where: self.isCastByPosition)
+    }
+
     private func checkCast(from type: SQLType, to field: Field, in path: String) throws(QueryError) {
         guard type != field.type else { return }
         do throws(QueryError) {
+            guard !Self.isCastByPosition(type, field.type) else {
+                throw QueryError("type-mismatch", "its type \(type) has none of the members of \(field.type)")
+            }
             _ = try Expression.makeCast(.column(0, type), to: field.type)
         } catch {
             let message = "cannot read the column '\(field.name)' of '\(path)': \(error.message)"

@@ -6,6 +6,9 @@ struct ByteDigest: Hashable, Sendable {
     /// The maximum length of an anchor: the bytes just before a position, which are hashed to verify that position.
     static let anchorLimit = 256
 
+    /// The length of a typed file's anchor, which covers the statistics in its footer.
+    static let footerLimit: Int = 64 << 10
+
     let offset: Int64
     let length: Int
     let hash: UInt64

@@ -114,7 +114,7 @@ final class DiskInspector: FileInspector {
         let (version, size) = (FollowedVersion(shared: shared, stamp: file.stamp), file.stamp.size)
         do throws(ConnectorError) {
             guard try ParquetEnvelope.isComplete(file.path, size: size, read: version.bytes) else { return .unfinished }
-            let offset = max(size - Int64(ByteDigest.anchorLimit), 0)
+            let offset = max(size - Int64(ByteDigest.footerLimit), 0)
             let head = try version.bytes(at: 0, count: Int(min(size, Int64(ByteDigest.headLimit))))
             let tail = ByteDigest(of: try version.bytes(at: offset, count: Int(size - offset)), at: offset)
             return .content(

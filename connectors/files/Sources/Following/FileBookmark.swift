@@ -190,9 +190,11 @@ extension FileBookmark {
     }
 
     private mutating func read(_ numbers: [UInt64]) -> Bool {
+        let anchorLimit: Int =
+            numbers[12] == ContentKind.typed.rawValue ? ByteDigest.footerLimit : ByteDigest.anchorLimit
         guard numbers[4] == Self.version, let serial = UInt32(exactly: numbers[3]),
             let head = Self.digest(numbers[5], numbers[1], numbers[2], limit: ByteDigest.headLimit),
-            let anchor = Self.digest(numbers[6], numbers[7], numbers[8], limit: ByteDigest.anchorLimit),
+            let anchor = Self.digest(numbers[6], numbers[7], numbers[8], limit: anchorLimit),
             [9, 11, 14, 15].allSatisfy({ numbers[$0] < Self.offsetLimit }),
             let kind = ContentKind(rawValue: numbers[12]), let skip = ReadCursor.Skip(rawValue: numbers[16])
         else { return false }

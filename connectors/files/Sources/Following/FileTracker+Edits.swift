@@ -7,10 +7,14 @@ extension FileTracker {
     mutating func noteChange(of index: Int, from old: FileStamp, _ disk: some FileInspector) {
         let record = self.files[index].record
         guard let file = self.files[index].file, file.stamp != old else { return }
+        guard record.kind != .typed else {
+            // A run may end before the file has settled, and the next one would not see the change.
+            if record.anchor?.offset ?? 0 > record.head.end { self.effects.append(.edited(record.path)) }
+            return
+        }
         let digest = self.files[index].digest.take()
         // A truncation leaves a hole at the start, and a rotation copies or compresses the content.
-        let isInPlace =
-            record.kind == .typed || record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        let isInPlace = record.isAtHome && record.kind != .compressed && record.head.offset == 0
         self.files[index].mayBeEdited =
             isInPlace && digest == nil && file.stamp.size == old.size && old.size > record.head.end
         guard isInPlace, let digest, let bytes = disk.bytes(of: file, at: 0, count: digest.length) else { return }

@@ -298,7 +298,8 @@ final class FollowedFiles: Sendable {
             case .warn(let text): warnings.append(text)
             case .replaced(let path):
                 edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
-            case .edited(let path) where isTyped: edits.append("'\(path)' was modified, but is not read again")
+            case .edited(let path) where isTyped:
+                if createsSplits { warnings.append("'\(path)' was modified, but is not read again") }
             case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }
