@@ -43,6 +43,8 @@ async def overlap(x):
 
 async def stuck(x): await asyncio.sleep(x); return x
 
+def slow(x): time.sleep(0.05); return x
+
 seen = set()
 def flaky(x):
     if x not in seen:
@@ -201,6 +203,20 @@ class PythonFunctions(WithCode):
         self.assertIn("double", self.error(function("double") + query, "--mode", "stream", code=2))
         self.weir("sql", function("double", options="IMMUTABLE") + query, "--mode", "stream")
 
+    def test_a_slow_function_with_a_backlog_does_not_delay_checkpoints(self):
+        self.write("backlog.jsonl", '{"x": 1}\n' * 20_000)
+        job = self.write("slow.sql", function("slow") + """CREATE TABLE t (x BIGINT) WITH (path = 'backlog.jsonl', follow = true);
+                                                          COPY (SELECT slow(x) FROM t) TO 'paced' (FORMAT json)""")
+        with subprocess.Popen([harness.WEIR, "run", job, "--state", "paced-state", "--checkpoint-interval", "200ms"], cwd=self.directory,
+                              env=os.environ | python_tools.VARIABLES, stderr=subprocess.DEVNULL) as process:
+            self.addCleanup(process.kill)
+            try:
+                eventually(lambda: self.lines("paced"), "a checkpoint commits rows")
+            finally:
+                process.terminate()
+
+        self.assertLess(len(self.lines("paced")), 2_048)
+
     def test_changed_code_before_stored_state_causes_a_warning(self):
         script = function("double") + NUMBERS % ", follow = true" + "SELECT sum(double(x)) FROM t;"
         run = ["run", self.write("job.sql", script), "--state", "changed", "--resume", "--until-idle", "200ms"]
@@ -334,7 +350,7 @@ class PythonSteps(WithCode):
         (self.directory / "bytes.txt").write_bytes(b"a\xff\n")
         for time in "", ":time (lambda (line) 0)":
             with self.subTest(time):
-                text = f"""(define-dataflow job (source lines (distributed-files "bytes.txt") {time})
+                text = f"""(define-dataflow job (source lines (distributed-files "bytes.txt" :format 'text) {time})
                              (flow results lines (map (lambda (line) [(* 1.0e308 10.0) (* -1.0e308 10.0) line])) (python "code.py:shown"))
                              (sink results (stdout)))"""
 

@@ -124,7 +124,7 @@ class PythonTables(python_tools.WithPython):
         with sqlite3.connect(self.directory / "shop.db") as connection:
             connection.execute("CREATE TABLE narrow (r REAL, n NUMERIC, s TEXT)")
         for column, lossy, exact in [("r BIGINT", 2**53 + 1, 2**53), ("n DECIMAL(30, 2)", "1234567890123456.78", "0.1"),
-                                     ("s DOUBLE", "0.30000000000000004", "0.3")]:
+                                     ("s DOUBLE", "0.30000000000000004", "0.3"), ("r DOUBLE", "NaN", "0.1"), ("n TEXT", "007", "7")]:
             with self.subTest(column):
                 insert = database(f"({column})", table="narrow") + "INSERT INTO t VALUES ('%s')"
 
@@ -133,8 +133,10 @@ class PythonTables(python_tools.WithPython):
 
     def test_a_value_that_postgresql_would_round_is_refused(self):
         with postgres_server.Server() as server:
-            server.sql('CREATE SCHEMA s; CREATE TABLE s."Narrow" (n INT, d NUMERIC(9, 2), r REAL, at TIMESTAMP(0))')
+            server.sql('CREATE SCHEMA s')
+            server.sql('CREATE TABLE s."Narrow" (n INT, d NUMERIC(9, 2), r REAL, at TIMESTAMP(0), free NUMERIC, l NUMERIC(9, 1)[])')
             for column, lossy, exact in [("n DOUBLE", "2.7", "2"), ("d DECIMAL(9, 3)", "1.239", "0.1"), ("r DOUBLE", "0.123456789", "0.1"),
+                                         ("free DOUBLE", "0.12345678901234567", "0.1"), ("l DOUBLE[]", "[1.25]", "[1.5]"),
                                          ("at TIMESTAMP", "2026-01-02 03:00:00.5", "2026-01-02 03:00:00")]:
                 with self.subTest(column):
                     insert = f"""CREATE TABLE t ({column}) WITH (connector = 'python', class = 'weir:Database',
@@ -143,6 +145,32 @@ class PythonTables(python_tools.WithPython):
 
                     self.assertIn("would round", self.error(f"{insert} ('{lossy}')"))
                     self.weir("sql", f"{insert} ('{exact}')")
+
+    def test_adbc_never_misreads_a_value_of_postgresql(self):
+        uuid = "6717569c-08d4-44a4-8f31-fd6d34544a28"
+        with postgres_server.Server() as server:
+            server.sql(f"""CREATE TABLE a AS SELECT 12.34::MONEY AS m, '10.0.0.1'::INET AS i, '{uuid}'::UUID AS u;
+                           CREATE TABLE b (at TIMESTAMPTZ); ALTER ROLE ALL SET timezone = 'America/New_York'""")
+
+            def table(columns, option="'properties.table' = 'a'"):
+                return f"""CREATE TABLE t ({columns}) WITH (connector = 'python', class = 'weir:Database', {option},
+                           'properties.driver' = 'adbc_driver_postgresql', 'properties.uri' = '{server.url()}');"""
+
+            for column in "m DOUBLE", "i TEXT":
+                self.assertIn("set the property query, and cast", self.error(table(column) + "FROM t"))
+            advised = table("m DOUBLE, u TEXT", "'properties.query' = 'SELECT m::NUMERIC, u FROM a'")
+            self.assertEqual(self.rows(advised + "FROM t"), [f"12.34,{uuid}"])
+            written = table("at TIMESTAMP", "'properties.table' = 'b'") + "INSERT INTO t VALUES ('2024-01-01 12:00');"
+            self.assertEqual(self.rows(written + "FROM t")[-1], "2024-01-01 12:00:00")
+
+    def test_a_nested_value_that_delta_would_change_is_refused(self):
+        table = "CREATE TABLE t (k INT PRIMARY KEY, s %s) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake');"
+        self.weir("sql", table % "STRUCT(a BOOLEAN, l INT[])" + "INSERT INTO t VALUES (1, NULL)")
+
+        for kind, value, text in [("STRUCT(a BOOLEAN, b INT)", "{a: true, b: 2}", "has no member b"),
+                                  ("STRUCT(a INT, l INT[])", "{a: 7, l: [1]}", "would round 7"),
+                                  ("STRUCT(a BOOLEAN, l DOUBLE[])", "{a: true, l: [1.5]}", "would round 1.5")]:
+            self.assertIn(text, self.error(table % kind + f"INSERT INTO t VALUES (1, {value})"))
 
     def test_a_value_that_delta_would_round_is_refused(self):
         table = "CREATE TABLE t (k INT %s, n %s) WITH (connector = 'python', class = 'weir:Delta', 'properties.path' = 'lake');"

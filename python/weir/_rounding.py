@@ -4,13 +4,16 @@ import datetime
 import decimal
 import fractions
 import math
+import re
 import struct
 from typing import Any
 
 import pyarrow as pa
 
 # The binary types by the names of MySQL and PostgreSQL, with their formats and the decimal digits that they always keep.
-FLOATS = {"float": ("f", 6), "real": ("f", 6), "double": ("d", 15), "double precision": ("d", 15), "affinity": ("d", 15)}
+FLOATS = {"float": ("f", 6), "real": ("f", 6)} | dict.fromkeys(["double", "double precision", "affinity", "real affinity"], ("d", 15))
+SQLITE_KINDS = ("affinity", "real affinity", "text affinity", "blob affinity")
+NUMBER = re.compile(r"\s*[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?\s*", re.ASCII)
 
 
 def affinity(declared: str) -> str:
@@ -20,8 +23,16 @@ def affinity(declared: str) -> str:
     if any(word in declared for word in ("char", "clob", "text")):
         return "text affinity"
     if not declared or "blob" in declared:
-        return "blob"
-    return "double" if any(word in declared for word in ("real", "floa", "doub")) else "affinity"
+        return "blob affinity"
+    return "real affinity" if any(word in declared for word in ("real", "floa", "doub")) else "affinity"
+
+
+def postgres_precision(declared: str) -> tuple[str, int | None]:
+    """Returns the name and the decimal places of a type such as `numeric(9,2)[]`, or of its elements."""
+    name = re.sub(r"\(.*\)|\[\]", "", declared)
+    if (size := re.search(r"(-?\d+)\)", declared)) and name.startswith(("numeric", "time")):
+        return name, int(size[1])
+    return name, {"smallint": 0, "integer": 0, "bigint": 0, "money": 2}.get(name)
 
 
 def fits_float(value: int | float | decimal.Decimal, form: str, digits: int) -> bool:
@@ -33,18 +44,29 @@ def fits_float(value: int | float | decimal.Decimal, form: str, digits: int) -> 
     return bool(stored == value or decimal.Decimal(f"{stored:.{digits}g}") == decimal.Decimal(str(value)))
 
 
+def prints_as_number(text: str, kind: str) -> bool:
+    """Returns whether a text is unchanged after SQLite has stored it as a number."""
+    number = float(text)
+    return text == (str(int(number)) if kind == "affinity" and number.is_integer() else repr(number))
+
+
 def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
     """Returns whether a column with the given type and decimal places would round a value."""
     if isinstance(value, datetime.datetime) and kind == "date":
         return value.time() != datetime.time()
     if isinstance(value, datetime.datetime | datetime.time):
         return scale is not None and value.microsecond % 10 ** (6 - min(scale, 6)) != 0
+    if isinstance(value, str):
+        return NUMBER.fullmatch(value) is not None and not prints_as_number(value, kind)
     if not isinstance(value, int | float | decimal.Decimal) or not math.isfinite(value):
-        return False
+        # SQLite stores NULL for NaN.
+        return value != value and kind in SQLITE_KINDS
     if scale is not None and fractions.Fraction(str(value)) * fractions.Fraction(10) ** scale % 1:
         return True
-    if kind == "text affinity":
+    if kind in ("text affinity", "numeric"):
         return isinstance(value, float) and float(f"{value:.15g}") != value
+    if kind == "boolean":
+        return value not in (0, 1)
     is_integer = kind == "affinity" and value == int(value) and abs(int(value)) < 2**63
     return kind in FLOATS and not is_integer and not fits_float(value, *FLOATS[kind])
 
@@ -52,10 +74,14 @@ def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
 def first_rounded(column: pa.Array, kind: str, scale: int | None) -> Any:
     """Returns the first value that the database's column would round, or None."""
     types = pa.types
+    if types.is_list(column.type):
+        return first_rounded(column.flatten(), kind, scale) if kind not in SQLITE_KINDS else None
     if types.is_integer(column.type):
-        may_round = kind in FLOATS and kind != "affinity"
+        may_round = kind in FLOATS and kind != "affinity" or kind == "boolean"
     elif types.is_floating(column.type):
-        may_round = scale is not None or kind in ("float", "real", "text affinity")
+        may_round = scale is not None or kind in ("float", "real", "numeric", "boolean", *SQLITE_KINDS)
+    elif types.is_string(column.type):
+        may_round = kind in ("affinity", "real affinity")
     else:
         may_round = types.is_decimal(column.type) or types.is_timestamp(column.type) or types.is_time(column.type)
     return next((value for value in column.to_pylist() if loses_digits(value, kind, scale)), None) if may_round else None

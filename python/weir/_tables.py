@@ -128,6 +128,8 @@ class Session:
             if not all(map(row.__contains__, names)):
                 # SQL ignores the case of names, as it does in JSON.
                 folded = {str(key).lower(): value for key, value in row.items()}
+                if row and not any(name.lower() in folded for name in names):
+                    raise mismatch(row, f"a row with any of the keys {', '.join(names)}")
                 return tuple(row[name] if name in row else folded.get(name.lower()) for name in names)
             return tuple(map(row.get, names))
         if not isinstance(row, tuple) or len(row) != len(names):

@@ -11,7 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from weir._rounding import affinity, first_rounded
+from weir._rounding import affinity, first_rounded, postgres_precision
 from weir._values import Converter, json_text, with_dictionaries
 from weir._wire import UsageError, sql_type
 from weir.interfaces import Table, TransientError
@@ -44,6 +44,8 @@ def fetched_column(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
 
 def declared(column: pa.Array, kind: pa.DataType) -> pa.Array:
     """Converts a column to its declared type, and fails if that would lose digits."""
+    if isinstance(column.type, pa.UuidType) and kind == pa.string():
+        return pa.array([value and str(value) for value in column.to_pylist()], kind)
     if isinstance(column.type, pa.BaseExtensionType):
         column = column.storage
     if column.type == kind or pa.types.is_interval(kind):
@@ -57,6 +59,19 @@ def declared(column: pa.Array, kind: pa.DataType) -> pa.Array:
         if not pa.types.is_date(kind) or converted.cast(column.type) != column:
             raise UsageError(f"a timestamp cannot be read as {sql_type(kind)}; declare the column as TIMESTAMP")
     return converted
+
+
+def check_encodings(found: pa.Schema, wanted: pa.Schema) -> None:
+    """Refuses the columns that PostgreSQL's ADBC driver returns in the server's binary form."""
+    for field, kind in zip(found, wanted.types, strict=True):
+        own, name = field.type, (field.metadata or {}).get(b"POSTGRESQL:type", b"").decode()
+        while pa.types.is_list(own):
+            own = own.value_type
+        is_raw = isinstance(own, pa.BaseExtensionType) and sql_type(own) == "BYTEA" and name != "uuid" and kind != pa.binary()
+        if is_raw or name in ("money", "_money"):
+            raise UsageError(
+                f"the driver cannot decode the column {field.name}; set the property query, and cast the column to TEXT or NUMERIC in it"
+            )
 
 
 class Database:
@@ -86,6 +101,9 @@ class Database:
         if self.dialect == "mysql":
             # Otherwise the server may cut a value that does not fit, and shift times by its zone.
             self.execute("SET time_zone = '+00:00', sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')")
+        elif self.dialect == "postgres":
+            self.execute("SET TIME ZONE 'UTC'")
+            self.flush()
 
     @contextlib.contextmanager
     def classifying(self) -> Iterator[None]:
@@ -142,7 +160,9 @@ class Database:
         unbuffered = getattr(getattr(self.driver, "cursors", None), "SSCursor", None)
         with self.classifying(), contextlib.closing(self.connection.cursor(*filter(None, [unbuffered]))) as cursor:
             cursor.execute(self.selection())
-            for columns in (batch.columns for batch in cursor.fetch_record_batch()) if self.is_adbc else self.fetched(cursor, schema):
+            if self.is_adbc:
+                check_encodings((batches := cursor.fetch_record_batch()).schema, schema)
+            for columns in (batch.columns for batch in batches) if self.is_adbc else self.fetched(cursor, schema):
                 yield pa.record_batch([declared(column, field.type) for column, field in zip(columns, schema, strict=True)], schema.names)
 
     @staticmethod
@@ -160,10 +180,8 @@ class Database:
         if self.dialect == "mysql":
             self.check_mysql_table()
         elif self.dialect == "postgres":
-            query = """SELECT column_name::TEXT, data_type::TEXT, COALESCE(numeric_scale, datetime_precision)::INT
-                       FROM information_schema.columns WHERE to_regclass(\0::TEXT) = (SELECT c.oid FROM pg_class c
-                       JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = table_schema AND relname = table_name)"""
-            self.scales = {column.lower(): (kind, scale) for column, kind, scale in self.execute(query, self.name)[0]}
+            query = "SELECT attname::TEXT, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = to_regclass(\0::TEXT)"
+            self.scales = {column.lower(): postgres_precision(kind) for column, kind in self.execute(query, self.name)[0]}
         elif self.dialect == "sqlite":
             rows, _ = self.execute("SELECT name, lower(type) FROM pragma_table_info(\0)", self.table.properties["table"].split(".")[-1])
             self.scales = {column.lower(): (affinity(kind), None) for column, kind in rows}

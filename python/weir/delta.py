@@ -20,10 +20,24 @@ def quoted(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
-def precision(kind: pa.DataType) -> tuple[str, int | None]:
-    """Returns the name of a type as `first_rounded` knows it, and its decimal places."""
-    names = {pa.float32(): "real", pa.float64(): "double", pa.date32(): "date"}
-    return names.get(kind, ""), kind.scale if pa.types.is_decimal(kind) else 0 if pa.types.is_integer(kind) else None
+def check_fit(column: pa.Array, kind: pa.DataType, place: str) -> None:
+    """Refuses the values that deltalake would change when it casts them to the stored type."""
+    types = pa.types
+    if column.type == kind:
+        return
+    if types.is_struct(kind) and types.is_struct(column.type):
+        members = {member.name: member.type for member in kind}
+        for member, values in zip(column.type, column.flatten(), strict=True):
+            if member.name not in members:
+                raise UsageError(f"{place} has no member {member.name}")
+            check_fit(values, members[member.name], place)
+    elif kind.num_fields == column.type.num_fields == 1:
+        check_fit(pa.concat_arrays([column]).values, kind.field(0).type, place)
+    else:
+        names = {pa.float32(): "real", pa.float64(): "double", pa.date32(): "date", pa.bool_(): "boolean"}
+        scale = kind.scale if types.is_decimal(kind) else 0 if types.is_integer(kind) else None
+        if (value := first_rounded(column, names.get(kind, ""), scale)) is not None:
+            raise UsageError(f"{place} would round {value}; round it in the query")
 
 
 class Delta:
@@ -63,9 +77,7 @@ class Delta:
             stored = pa.schema((self.snapshot or self.open_for_writing()).schema().to_arrow())
             self.kinds = {field.name.lower(): field.type for field in stored}
         for name, column in zip(batch.schema.names, batch.columns, strict=True):
-            kind = self.kinds.get(name.lower(), column.type)
-            if kind != column.type and (value := first_rounded(column, *precision(kind))) is not None:
-                raise UsageError(f"the column {name} of {self.path} would round {value}; round it in the query")
+            check_fit(column, self.kinds.get(name.lower(), column.type), f"the column {name} of {self.path}")
         if self.table.primary_key:
             batch = batch.append_column(IS_DELETED, pa.repeat(is_deleted, len(batch)))
         if self.spool is None:

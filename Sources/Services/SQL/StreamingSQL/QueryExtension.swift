@@ -9,6 +9,7 @@ internal import QueryPlan
 internal import Storage
 internal import StreamFormats
 internal import StreamOperators
+internal import StreamPlanning
 internal import StreamQuery
 internal import ViewSnapshots
 internal import WorkerService
@@ -132,10 +133,14 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         try self.errors.catching { () throws(QueryError) -> any ExternalSource in
             let edge = try self.makeEdges(from: .source(source), subtask, [channel])[0]
             guard !self.lowered.tables[source].streaming.isView else { return ViewSignals(edge: edge) }
+            let steps = self.lowered.query.stages.flatMap(\.edges).filter { $0.producer == .source(source) }.flatMap(
+                \.steps
+            )
             return try QuerySource(
                 self.lowered.tables[source],
                 fields: self.lowered.query.sources[source].fields,
                 isVersioned: self.lowered.stages(after: source).contains(where: \.isVersioned),
+                isPaced: steps.flatMap(\.expressions).contains(where: \.callsUserFunction),
                 edge: edge,
                 tap: tap,
                 errors: self.errors
@@ -220,7 +225,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             )
         }
         if case .lifespan(let step) = stage.operation {
-            return try LifespanOperator(step, types: stage.types, self.clock, context, spillDirectory: directory)
+            let types: [SQLType] = stage.inputTypes[0]
+            return try LifespanOperator(step, types: types, self.clock, context, spillDirectory: directory)
         }
         if let (source, fields) = self.viewInput(of: stage) {
             return try DifferenceOperator(

@@ -3,6 +3,7 @@ internal import Columns
 internal import ConnectorKit
 internal import Engine
 internal import Expressions
+internal import Platform
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
@@ -35,6 +36,10 @@ final class QuerySource: ExternalSource {
     private let versionKeys: [Int]?
     private var latest: (Int) -> Int64 = { _ in .min }
 
+    /// The size of batches if the edge calls user-defined functions, and the work on the current batch so far.
+    private var pace: BatchPace?
+    private var work: (recordCount: Int, milliseconds: Int64) = (0, 0)
+
     private var input: Input?
     private var consumed = 0
     /// The offset of the first unread line in the block.
@@ -50,6 +55,7 @@ final class QuerySource: ExternalSource {
         _ table: StreamInputTable,
         fields: [Int],
         isVersioned: Bool,
+        isPaced: Bool,
         edge: OutgoingEdge,
         tap: RecordTap,
         errors: QueryErrors
@@ -58,6 +64,7 @@ final class QuerySource: ExternalSource {
         self.probe = try table.makeDecoder(fields: fields)
         self.versionKeys = isVersioned ? table.streaming.primaryKey.compactMap(fields.firstIndex) : nil
         self.edge = edge
+        self.pace = isPaced ? BatchPace() : nil
         self.tap = RowTap(tap: tap, fields: fields.map { table.fields[$0] })
         self.errors = errors
         self.skipsErrors = table.onError != .fail
@@ -129,6 +136,17 @@ final class QuerySource: ExternalSource {
     }
 
     func next() throws(EngineError) -> ExternalRecords? {
+        guard var pace = self.pace else { return try self.step() }
+        if !self.isBusy, case (let count, let milliseconds) = exchange(&self.work, with: (0, 0)), count > 0 {
+            pace.observe(recordCount: count, milliseconds: milliseconds)
+        }
+        (self.pace, self.decoder.recordLimit) = (pace, pace.recordLimit)
+        let start: Int64 = SystemMonotonicClock().milliseconds
+        defer { self.work.milliseconds += SystemMonotonicClock().milliseconds - start }
+        return try self.step()
+    }
+
+    private func step() throws(EngineError) -> ExternalRecords? {
         try self.errors.catching { () throws(QueryError) in
             if self.isBusy {
                 self.isBusy = try self.edge.step()
@@ -151,7 +169,7 @@ final class QuerySource: ExternalSource {
         }
         self.consumed = decoded.consumed
         var result = ExternalRecords(consumed: decoded.consumed)
-        result.recordCount = decoded.recordCount
+        (result.recordCount, self.work.recordCount) = (decoded.recordCount, decoded.recordCount)
         result.rejected = decoded.rejected.filter { $0.record >= self.firstRecord }.map {
             RejectedRecord(
                 place: self.place(of: $0.record),
@@ -278,6 +296,7 @@ final class QuerySource: ExternalSource {
             let record = min(record, block.count)
             let rest = unsafe UnsafeRawBufferPointer(start: block.base + record, count: block.count - record)
             bytes = unsafe Array(rest.prefix { $0 != UInt8(ascii: "\n") })
+        case .messages where self.decoder.hasBatches: break
         case .messages(let block, _): bytes = unsafe block[record].value.map { unsafe Array($0) } ?? []
         case nil: break
         }
