@@ -17,6 +17,15 @@ from test_view_changes import OnOneNode
 from test_views import WithViews
 
 TOTALS = "CREATE OR REPLACE MATERIALIZED VIEW totals AS SELECT k, sum(v) AS s FROM t GROUP BY k"
+TIME_FILTERS = [
+    "now() BETWEEN ts AND ts + INTERVAL '9 days'", "now() NOT BETWEEN ts AND ts + INTERVAL '9 days'", "k % 7 = 0 OR ts > now()",
+    "now() - ts < INTERVAL '5 days'", "ts - now() >= INTERVAL '5 days'", "current_date - ts::DATE < 30", "current_date - ts::DATE <> 1",
+    "epoch(ts) > extract(epoch FROM now()) - 500000", "epoch(ts)::BIGINT * 1000 > (extract(epoch FROM now())::INT - 500000) * 1000::BIGINT",
+    "extract(epoch FROM now() - ts) / 3600 < 100", "date_diff('day', ts, now()) <= 7", "age(now(), ts) < INTERVAL '10 days'",
+    "extract(day FROM now() - ts) > 11", "greatest(ts, now()) = ts", "-2 * epoch(now()) > -2 * epoch(ts)",
+    "CASE WHEN ts > now() THEN k % 2 ELSE k % 5 END = 0", "unix_timestamp() - epoch(ts) < 500000",
+    "date_part('epoch', now())::NUMERIC - 500000 < epoch(ts)",
+]
 
 
 class WithTotals(OnOneNode):
@@ -260,12 +269,51 @@ class Time(OnOneNode):
         self.add(*[days * 86_400 + 43_200 * (days % 2) for days in range(-40, 40, 3)])
         for test in ["ts::DATE = current_date + 2", "now() - INTERVAL '1 month' <= ts", "ts + INTERVAL '2 days' < localtimestamp",
                      "epoch_ms(ts) >= epoch_ms(now()) - 500000000", "ts >= date_trunc('week', now()) AND k % 2 = 0",
-                     "NOT (ts < now() - INTERVAL '3 days')"]:
+                     "NOT (ts < now() - INTERVAL '3 days')", *TIME_FILTERS]:
             query = f"SELECT count(*), min(k), max(k) FROM t WHERE {test}"
 
             self.sql.run(f"CREATE OR REPLACE MATERIALIZED VIEW m AS {query}")
 
             self.assertEqual((self.sql.query("TABLE m"), self.sql.notices), (self.sql.query(query), []), test)
+
+    def test_each_form_follows_the_clock_across_a_restart(self):
+        window = "now() - ts BETWEEN INTERVAL '0 s' AND INTERVAL '4 s'"
+        queries = {
+            "between": "SELECT count(*) FROM t WHERE now() BETWEEN ts AND ts + INTERVAL '4 s'",
+            "either": f"SELECT count(*) FROM t WHERE k IS NULL OR {window}",
+            "epoch": "SELECT count(*) FROM t WHERE extract(epoch FROM now())::INT - epoch(ts) BETWEEN 0 AND 4",
+            "filtered": f"SELECT count(*) FILTER (WHERE {window}) FROM t",
+            "joined": "SELECT count(b.k) FROM t a LEFT JOIN t b ON a.k = b.k AND " + window.replace("ts", "a.ts"),
+            "looked_up": "SELECT count(*) FROM t JOIN (SELECT 3 AS k) c USING (k) WHERE now() - ts > INTERVAL '0 s' AND "
+                         "now() - ts < INTERVAL '4 s'",
+        }
+        self.run_all(*(f"CREATE MATERIALIZED VIEW v_{name} AS {query}" for name, query in queries.items()))
+
+        def reach(count):
+            waiting = set(queries)
+            self.until(lambda: waiting.difference_update([name for name in waiting if self.sql.value(f"TABLE v_{name}") == count])
+                       or not waiting, f"every view counts {count}")
+
+        self.add(-60, 3, 3_600)
+        reach("1")
+        for pid in nodes.workers_of(self.nodes):
+            os.kill(pid, signal.SIGKILL)
+        reach("0")
+
+    def test_a_comparison_with_null_stays_null(self):
+        with (self.folder / "t.jsonl").open("a") as file:
+            file.write('{"k": 0}\n')
+        self.add(-60, 3_600)
+
+        self.sql.run("""CREATE MATERIALIZED VIEW m AS SELECT k, ts > now() AS ahead, now() - ts > INTERVAL '0 s' AS behind FROM t""")
+
+        self.assertEqual(self.sql.query("FROM m ORDER BY k"), [("-60", "f", "t"), ("0", None, None), ("3600", "t", "f")])
+
+    def test_the_advice_for_a_refused_use_of_the_clock_works(self):
+        query = "CREATE MATERIALIZED VIEW m AS SELECT ts FROM (SELECT max(ts) AS ts FROM t) WHERE "
+
+        self.refuses(query + "hour(ts) = hour(now())", "22000", "such as ts > now() - INTERVAL '1 hour'")
+        self.sql.run(query + "ts > now() - INTERVAL '1 hour'")
 
     def test_the_changing_rows_of_a_view_expire_too(self):
         self.run_all("CREATE MATERIALIZED VIEW last AS SELECT count(*) AS n, max(ts) AS ts FROM t",
@@ -278,7 +326,7 @@ class Time(OnOneNode):
 
     def test_reads_warn_of_a_condition_that_is_not_updated(self):
         self.add(-60)
-        for query in ["SELECT k FROM t WHERE k = 1 OR ts > now()", "SELECT count(*) FILTER (WHERE ts > now()) FROM t",
+        for query in ["SELECT k FROM t WHERE extract(hour FROM ts) = extract(hour FROM now())",
                       "SELECT k FROM t WHERE ts > (SELECT now())", "WITH c AS (SELECT now() AS n) SELECT k FROM t, c WHERE ts > n",
                       "SELECT k FROM (SELECT *, now() AS n FROM t) WHERE ts > n", "SELECT list_filter([ts], x -> x > now()) FROM t",
                       "SELECT k FROM t WHERE date_diff('second', ts, now()) IN (-1, 0, 1, 2)"]:
@@ -288,7 +336,7 @@ class Time(OnOneNode):
             self.until(lambda: self.sql.run("TABLE m") and "rows do not expire" in str(self.sql.notices), f"reads of {query} warn")
 
     def test_a_check_warns_of_rows_that_will_not_expire(self):
-        path = self.write("lasting.sql", f"CREATE MATERIALIZED VIEW m AS SELECT k FROM {self.schema}.t WHERE k = 1 OR ts > now()")
+        path = self.write("lasting.sql", f"CREATE MATERIALIZED VIEW m AS SELECT k FROM {self.schema}.t WHERE ts > (SELECT now())")
 
         self.assertIn("rows do not expire", self.weir("check", path).stderr)
 

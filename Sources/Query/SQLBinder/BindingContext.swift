@@ -23,6 +23,9 @@ package struct BindingContext {
     /// `now()` calls it for each row if the statement's input is unbounded.
     package var clock: (@Sendable () -> Int64)?
 
+    /// Whether each comparison of a `BETWEEN` or a `CASE` reads that clock itself, so that a view can update it.
+    package var repeatsClock: Bool = false
+
     /// A function that receives the warnings about a statement.
     package var warn: ((QueryError) -> Void)?
 

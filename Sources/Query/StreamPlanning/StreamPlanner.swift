@@ -60,6 +60,9 @@ package enum StreamPlanner {
         /// Whether rows enter and leave as time passes, if a condition compares them with the processing time.
         package var followsClock = false
 
+        /// Whether every ``TimedComparison`` is updated in that way, wherever it occurs.
+        package var flagsTimes: Bool = false
+
         /// The value of `state_ttl` in milliseconds.
         package var stateTimeToLive: Int64?
 
@@ -144,7 +147,7 @@ package enum StreamPlanner {
         guard let rewritten else { throw .tooComplex }
         // Each rule changes the choice of operators, so a query that runs without it keeps its plan and state.
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)
-        rules.followsClock = options.followsClock
+        (rules.followsClock, rules.flagsTimes) = (options.followsClock, options.flagsTimes)
         while true {
             do {
                 let planned = try self.plan(roots, Analyser(rewritten, identifiers: identifiers, rules: rules), options)
@@ -174,6 +177,7 @@ package enum StreamPlanner {
         for (root, plan) in zip(roots, analyser.rewritten.roots) {
             nodes.append(try analyser.analyse(plan, Place(scope: root.name, range: root.plan.range)))
         }
+        if options.flagsTimes { try analyser.checkFollowedComparisons() }
         let lowering = Lowering(analyser, options: options)
         // Names must not depend on the order of the statements.
         let keys = zip(roots, nodes).map { ([$0.name] + $1.facts.tables.sorted()).joined(separator: " ") }

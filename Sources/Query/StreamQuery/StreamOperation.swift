@@ -85,6 +85,9 @@ package struct LifespanStep: Sendable {
     /// The bound, whose only input column is the processing time.
     package var bound: Expression
 
+    /// Whether all rows are emitted, with the result of the comparison as a further column.
+    package var addsFlag: Bool = false
+
     package init(column: Int, comparison: Expression.Comparison, bound: Expression) {
         (self.column, self.comparison, self.bound) = (column, comparison, bound)
     }

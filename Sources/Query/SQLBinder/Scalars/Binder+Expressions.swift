@@ -304,7 +304,7 @@ extension Binder {
         guard isSmall || value.fits(nodes: Self.nodeLimit, levels: SQLLimits.nesting) else {
             throw .nestedTooDeeply(at: value.range)
         }
-        let isVolatile = value.isVolatile
+        let isVolatile = value.isVolatile && !(isSmall && self.context.repeatsClock && value.isDeterminedByClock)
         if isSmall, !isVolatile { return value }
         if isVolatile, !self.nested.lambdas.isEmpty {
             throw .unsupportedSyntax(

@@ -8,6 +8,9 @@ struct LifespanMethod {
     let comparison: Expression.Comparison
     let bound: Expression
 
+    /// The column that receives the result, with the comparison as it was written, or nil if the rows are filtered.
+    var flag: (column: PlanColumn, written: Expression)?
+
     /// Returns the inequalities that a condition consists of, which are none if it does not have this form.
     static func all(in condition: Expression) -> [LifespanMethod] {
         guard case .compare(let written) = condition.kind, written != .notEqual,
@@ -52,18 +55,26 @@ extension Analyser {
         default: break
         }
         guard !timed.isEmpty else { return nil }
+        self.followedComparisons.formUnion(TimedComparison.all(in: timed).map(\.condition))
         var node = try self.analyse(rest, place)
         // The rows that have left need not be stored while they wait to enter.
         let methods = timed.flatMap(LifespanMethod.all)
         let isLeaving = { (method: LifespanMethod) in [.greater, .greaterOrEqual].contains(method.comparison) }
         for method in methods.filter(isLeaving) + methods.filter({ !isLeaving($0) }) {
-            var facts = node.facts
-            let subject = "a comparison with the current time"
-            facts.keepTimes(of: [], after: subject)
-            facts.cause = facts.cause ?? Facts.Cause(subject: subject, help: "remove it", range: place.range)
+            let facts: Facts = node.facts.afterLifespan(at: place.range)
             node = Node(node.plan.filtered(method.condition), [node], place, .lifespan(method), facts)
         }
         return node
+    }
+}
+
+extension Facts {
+    func afterLifespan(at range: Range<Int>?) -> Facts {
+        var facts: Facts = self
+        let subject: String = "a comparison with the current time"
+        facts.keepTimes(of: [], after: subject)
+        facts.cause = facts.cause ?? Facts.Cause(subject: subject, help: "remove it", range: range)
+        return facts
     }
 }
 

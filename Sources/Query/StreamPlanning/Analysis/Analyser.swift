@@ -79,12 +79,18 @@ final class Analyser {
 
         /// Whether a comparison with the processing time is updated as that time passes.
         var followsClock = false
+
+        /// Whether that also applies to differences of times, and to comparisons outside the terms of a filter.
+        var flagsTimes: Bool = false
     }
 
     let rules: Rules
 
     /// The batch queries that verify those primary keys.
     var keyChecks: [(table: ObjectIdentifier, plan: LogicalPlan)] = []
+
+    /// The comparisons with the processing time that a stage updates.
+    var followedComparisons: Set<Expression> = []
 
     init(_ rewritten: RewrittenStream, identifiers: PlanIdentifiers, rules: Rules) {
         self.lineage = Lineage(lookupNames: identifiers.lookupNames)
@@ -123,6 +129,7 @@ final class Analyser {
 
     private func choose(_ plan: LogicalPlan, _ place: Place) throws(QueryError) -> Node {
         if self.rules.followsClock, let node = try self.lifespans(plan, place) { return node }
+        if self.rules.flagsTimes, let node = try self.timedFlags(plan, place) { return node }
         switch plan.operation {
         case .scan(let table as any StreamTable, let fields): return self.source(plan, table, fields, place)
         case .scan(let table, let fields):
@@ -324,6 +331,7 @@ final class Analyser {
 
     /// Returns whether all tables in a plan are bounded and have no watermark.
     func isStatic(_ plan: LogicalPlan) -> Bool {
+        if self.rules.flagsTimes, !TimedComparison.all(in: plan.expressions).isEmpty { return false }
         switch plan.operation {
         case .scan(let table as any StreamTable, _):
             return table.streaming.isBounded && table.streaming.watermark == nil

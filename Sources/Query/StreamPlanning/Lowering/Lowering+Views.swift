@@ -8,12 +8,16 @@ extension Lowering {
     func lifespan(_ node: Node, _ method: LifespanMethod, needed: Set<Int>) -> Flow {
         var flow = self.flow(node.input, needed: needed.union(method.value.columnIDs))
         let column = self.project(&flow, values: [method.value], keeping: needed)[0]
-        let step = LifespanStep(column: column, comparison: method.comparison, bound: method.bound.withClockAsColumn)
-        let label = "keep the rows while \(self.analyser.text([method.condition]))"
+        var step = LifespanStep(column: column, comparison: method.comparison, bound: method.bound.withClockAsColumn)
+        step.addsFlag = method.flag != nil
+        let label: String =
+            method.flag.map { "update \(self.analyser.text([$0.written])) as time passes" }
+            ?? "keep the rows while \(self.analyser.text([method.condition]))"
         var outline = Outline("lifespan", .lifespan(step), label: label)
         outline.keys = [method.value]
         outline.shape = "rows \(self.describe(flow, keys: [column])) while \(self.lineage.exact(method.condition))"
-        return self.addStage(outline, [(flow, [])], layout: flow.layout, node)
+        if step.addsFlag { outline.shape += ", as a flag" }
+        return self.addStage(outline, [(flow, [])], layout: flow.layout + (method.flag.map { [$0.column] } ?? []), node)
     }
 
     /// Completes the stage that turns the checkpoints of a materialized view into changes.

@@ -221,7 +221,15 @@ final class Lowering {
     func checkRepeatable(_ values: [Expression], over node: Node) {
         guard let cause = node.facts.cause, var value = values.first(where: \.isVolatile) else { return }
         while let inner = value.arguments.first(where: \.isVolatile) { value = inner }
-        self.fail(Analyser.afterUpdates(self.identifiers.text(value), cause, at: value.range ?? node.place.range))
+        var error: QueryError = Analyser.afterUpdates(
+            self.identifiers.text(value),
+            cause,
+            at: value.range ?? node.place.range
+        )
+        if self.options.recomputesWindows, value.readsClock {
+            error.help = "use it only in comparisons such as ts > now() - INTERVAL '1 hour', or " + error.help
+        }
+        self.fail(error)
     }
 
     /// Appends a projection so that the stream outputs exactly the given columns.

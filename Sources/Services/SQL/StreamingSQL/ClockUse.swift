@@ -14,11 +14,12 @@ struct ClockUse {
     private(set) var isVolatile = false
 
     private let followsClock: Bool
+    private let flagsTimes: Bool
     private var columns: Set<Int> = []
     private var seen: Set<Int> = []
 
-    init(_ plan: LogicalPlan, followsClock: Bool) {
-        self.followsClock = followsClock
+    init(_ plan: LogicalPlan, followsClock: Bool, flagsTimes: Bool) {
+        (self.followsClock, self.flagsTimes) = (followsClock, flagsTimes)
         self.examine(plan)
     }
 
@@ -32,8 +33,15 @@ struct ClockUse {
             && condition.arguments.count(where: self.depends) == 1
     }
 
-    private mutating func examine(_ plan: LogicalPlan) {
-        for input in plan.inputs { self.examine(input) }
+    private func withoutFlags(_ value: Expression) -> Expression {
+        TimedComparison.replacing(in: value) {
+            $0.condition.columnIDs.isDisjoint(with: self.columns) ? .column(-1, .boolean) : $0.condition
+        }
+    }
+
+    private mutating func examine(_ written: LogicalPlan) {
+        for input in written.inputs { self.examine(input) }
+        let plan: LogicalPlan = self.flagsTimes ? written.mapExpressions(self.withoutFlags) : written
         var (values, defined) = (plan.expressions, plan.expressions.map { Optional($0) })
         switch plan.operation {
         case .filter, .join:

@@ -136,6 +136,7 @@ struct PlannedStreamQuery: PlannedStream {
         (options.recomputesWindows, options.followsClock) = (
             draft.view != nil, draft.view?.rules.contains(.followsClock) == true
         )
+        options.flagsTimes = draft.view?.rules.contains(.flagsTimes) == true
         return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 
@@ -215,7 +216,11 @@ struct PlannedStreamQuery: PlannedStream {
         self.lowered.query.stages.contains { if case .lifespan = $0.operation { true } else { false } }
     }
 
-    private var clockUse: ClockUse { ClockUse(self.draft.outputs[0].plan, followsClock: self.followsClock) }
+    private var clockUse: ClockUse {
+        let flagsTimes: Bool = self.draft.view?.rules.contains(.flagsTimes) == true
+        return ClockUse(self.draft.outputs[0].plan, followsClock: self.followsClock, flagsTimes: flagsTimes)
+    }
+
     var readsClock: Bool { self.clockUse.isRead }
     var isVolatile: Bool { self.clockUse.isVolatile }
 
@@ -226,8 +231,8 @@ struct PlannedStreamQuery: PlannedStream {
         }
         guard filters || self.draft.hidesClock || self.clockUse.isCompared else { return nil }
         return
-            "its rows do not expire, because it reads the current time only once for each row; make a comparison of a "
-            + "column with now() in WHERE its only use of now() or random(), and run ALTER MATERIALIZED VIEW … REBUILD"
+            "its rows do not expire, because it reads the current time only once for each row; use now() only in "
+            + "comparisons such as ts > now() - INTERVAL '1 hour', do not use random(), and run ALTER MATERIALIZED VIEW … REBUILD"
     }
 
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }

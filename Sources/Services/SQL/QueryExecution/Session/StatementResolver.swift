@@ -87,6 +87,7 @@ final class StatementResolver: StatementComponent, TableResolver {
             nowMicroseconds: draft.nowMicroseconds
         )
         context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
+        context.repeatsClock = self.text.view?.rules.contains(.flagsTimes) == true
         return context
     }
 

@@ -37,7 +37,10 @@ struct GenerationBuilder: StatementComponent {
     /// The errors for operations that a query over the view can perform, but a stream cannot.
     private static let streamRefusals = ["unbounded-sort", "missing-watermark", "not-repeatable"]
 
-    private static let clockCalls = ["now", "today", "transaction_timestamp", "statement_timestamp", "clock_timestamp"]
+    private static let clockCalls = [
+        "now", "today", "transaction_timestamp", "statement_timestamp", "clock_timestamp", "unix_timestamp", "age",
+        "current_row_timestamp", "get_current_timestamp",
+    ]
     private static let clockWords = [
         "current_date", "current_time", "current_timestamp", "localtime", "localtimestamp",
     ]
@@ -91,11 +94,7 @@ struct GenerationBuilder: StatementComponent {
         let follows =
             self.draft.isEndless || self.draft.inputs.isEmpty || views.contains { $0.current?.isStreaming == true }
         let streamed: ViewJob.Rules = follows && !views.isEmpty ? .followsViews : []
-        if self.mentionsClock, let timed = try? self.candidate(with: streamed.union(.followsClock)),
-            timed.plan.stream?.followsClock == true
-        {
-            return timed
-        }
+        if self.mentionsClock, let timed = try self.timedCandidate(with: streamed.union(.followsClock)) { return timed }
         do { return try self.candidate(with: streamed) } catch {
             guard !streamed.isEmpty, !self.draft.isEndless, error.cause == .query else { throw error }
             var batch = try self.candidate(with: [])
@@ -104,6 +103,16 @@ struct GenerationBuilder: StatementComponent {
             ]
             return batch
         }
+    }
+
+    /// Returns a generation that updates some comparisons with the current time, if there is one.
+    private func timedCandidate(with rules: ViewJob.Rules) throws(QueryError) -> Candidate? {
+        let supportsFlags: Bool =
+            self.session.options.offline != nil ? true : try self.session.server?.views.supportsNamedLookups() == true
+        for attempt in (supportsFlags ? [rules.union(.flagsTimes)] : []) + [rules] {
+            if let timed = try? self.candidate(with: attempt), timed.plan.stream?.followsClock == true { return timed }
+        }
+        return nil
     }
 
     /// Writes and plans the script of the view with the given rules.

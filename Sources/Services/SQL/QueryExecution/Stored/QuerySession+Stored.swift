@@ -37,7 +37,7 @@ package protocol ViewProvider: Sendable {
     /// Returns whether all members of the cluster can change views in place, and run the scripts that have rules.
     func supportsLayers() throws(QueryError) -> Bool
 
-    /// Returns whether all members of the cluster know ``ViewJob/Rules/namesLookups``.
+    /// Returns whether all members of the cluster know ``ViewJob/Rules/namesLookups`` and the rules after it.
     func supportsNamedLookups() throws(QueryError) -> Bool
 
     /// Waits until the job of a view has been given the script of its current generation.

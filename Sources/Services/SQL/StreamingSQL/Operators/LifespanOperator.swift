@@ -80,7 +80,19 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
         for row in waiting { self.nextValue = min(self.nextValue, values[row]) }
         let stored = batch.gathered(Selection(waiting))
         if stored.count > 0 { try self.rows?.add(stored) }
-        self.output = self.leaves ? stored : batch.gathered(Selection(passed))
+        guard self.step.addsFlag else { return self.output = self.leaves ? stored : batch.gathered(Selection(passed)) }
+        var flags = Column(.byte, count: batch.count)
+        let (cells, leaves): (Cells<UInt8>, Bool) = (flags.flags, self.leaves)
+        for row in 0..<batch.count { cells[row] = (values[row] < threshold) != leaves ? 1 : 0 }
+        flags.setNulls(Column.nulls(inAnyOf: [column]))
+        self.output = batch
+        self.output?.rows.columns.append(flags)
+    }
+
+    private func flagged(_ batch: ChangeBatch, _ flag: Bool) -> ChangeBatch {
+        var copy: ChangeBatch = batch
+        copy.rows.columns.append(Column(.byte, repeating: .boolean(flag), count: batch.count))
+        return copy
     }
 
     func expire(now: Int64) throws(QueryError) {
@@ -120,7 +132,9 @@ final class LifespanOperator: StreamOperator, MemoryHolder {
         let columns = try self.fields.indices.map { index throws(QueryError) in try reader.column(index, rows: nil) }
         let passed = ChangeBatch(ColumnBatch(columns, count: count))
         try self.rows?.add(passed.negated)
-        return self.leaves ? passed.negated : passed
+        guard self.step.addsFlag else { return self.leaves ? passed.negated : passed }
+        self.output = self.flagged(passed, !self.leaves)
+        return self.flagged(passed.negated, self.leaves)
     }
 
     private func findNextValue() { self.nextValue = self.rows?.snapshot?.lowestKey(from: self.threshold) ?? .max }

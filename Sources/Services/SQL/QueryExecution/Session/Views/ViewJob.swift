@@ -27,6 +27,9 @@ package struct ViewJob: Hashable, Sendable {
         /// State identifies the bounded tables of other systems by their names, so that their addresses can change.
         package static let namesLookups = Rules(rawValue: 64)
 
+        /// Comparisons with the current time are also updated in differences, and outside the terms of a filter.
+        package static let flagsTimes = Rules(rawValue: 128)
+
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 
