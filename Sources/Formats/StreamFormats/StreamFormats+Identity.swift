@@ -49,7 +49,8 @@ extension StreamFormats {
             messages: options.messages.keepingFormatOptions(where: isKept),
             follows: options.follows,
             matchesNames: options.traits.hasTypedRows
-                || options.isUnbounded && (["json", "parquet"].contains(format) || options.hasAddedFormat)
+                || options.isUnbounded
+                    && (format == "json" || options.hasAddedFormat || FormatCatalog.isFollowedInBatches(format))
         )
     }
 
@@ -99,7 +100,7 @@ extension StreamFormats {
         let format = options.format ?? Self.format(ofPath: options.paths.first)
         plain.format = format
         plain.options["hive_partitioning"] = plain.options.removeValue(forKey: "folders")
-        if !["json", "parquet"].contains(format), plain.options["header"] == nil {
+        if format != "json", !FormatCatalog.isFollowedInBatches(format), plain.options["header"] == nil {
             plain.options["header"] = TableOption(.text("true"))
         }
         return plain

@@ -125,8 +125,8 @@ package struct StreamFormats: Sendable {
         stored: (any Table)?
     ) throws(QueryError) -> StreamInputTable {
         let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
-        if format == "parquet", options.follows, options.traits.resource == .files {
-            return try self.followedParquetTable(reference, options, fields: fields)
+        if FormatCatalog.isFollowedInBatches(format), options.follows, options.traits.resource == .files {
+            return try self.followedTypedTable(reference, options, format: format, fields: fields)
         }
         guard !FormatCatalog.isTyped(format) || options.hasAddedFormat else {
             let message = "cannot read '\(options.paths.first ?? "")' as an unbounded \(format.capitalisedName) stream"
@@ -134,7 +134,7 @@ package struct StreamFormats: Sendable {
                 "unsupported",
                 message,
                 help: "\(format.capitalisedName) can be read only from files"
-                    + (format == "parquet" ? "" : " that are not followed")
+                    + (FormatCatalog.isFollowedInBatches(format) ? "" : " that are not followed")
             )
         }
         let formatOptions = try options.takeOptions(ofFormat: format)
@@ -176,26 +176,27 @@ package struct StreamFormats: Sendable {
         )
     }
 
-    private func followedParquetTable(
+    private func followedTypedTable(
         _ reference: TableReference,
         _ options: StreamOptions,
+        format: String,
         fields: [Field]
     ) throws(QueryError) -> StreamInputTable {
         guard options.onError == .fail || options.onError == .skip else {
-            let message = "cannot follow '\(options.paths.first ?? "")': the rows of Parquet cannot be dead letters"
+            let message = "cannot follow '\(options.paths.first ?? "")': typed rows cannot be dead letters"
             throw QueryError("unsupported", message, help: "set on_error = 'skip'")
         }
         _ = try Self.metadata(of: reference, hasMessages: false)
         var options = options
-        _ = try options.takeOptions(ofFormat: "parquet")
-        let added = options.followSettings.merging(["format": .string("parquet"), "folders": .boolean(true)]) { $1 }
+        _ = try options.takeOptions(ofFormat: format)
+        let added = options.followSettings.merging(["format": .string(format), "folders": .boolean(true)]) { $1 }
         let settings = options.call(as: .streamSource, adding: added)
         let summary: String
         do { summary = try self.connectors.makeSource(settings).summary } catch { throw QueryError(error) }
         var streaming = StreamProperties(name: reference.tableName ?? summary, isBounded: false)
         (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
-        streaming.format = "parquet"
-        let codec = TextCodec(format: TextFormat(catalog: self.formats), name: "parquet", summary: summary)
+        streaming.format = format
+        let codec = TextCodec(format: TextFormat(catalog: self.formats), name: format, summary: summary)
         let layout = MessageLayout(fields, values: codec)
         return StreamInputTable(summary, fields, streaming, settings, options, layout: layout, stored: nil)
     }

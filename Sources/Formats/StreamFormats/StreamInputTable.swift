@@ -107,7 +107,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
 
     /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.
     package func makeDecoder(fields: [Int]) throws(QueryError) -> ChangeDecoder {
-        let hasBatches = self.batchInput != nil || self.followsParquet
+        let hasBatches = self.batchInput != nil || self.followsBatches
         return ChangeDecoder(hasBatches ? nil : try RecordDecoding(self, fields: fields), of: self, fields: fields)
     }
 
@@ -118,7 +118,7 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         connectors: any ConnectorResolver
     ) throws(ConnectorError) -> any Source {
         if let ownSource { return ownSource }
-        if self.followsParquet {
+        if self.followsBatches {
             let columns = FollowedColumns(self.fields, read: fields, readsFolders: call.boolean("folders") == true)
             return try connectors.makeSource(
                 call.setting(FileDecoding.columnsOption, to: .list([.string(columns.text)]))
@@ -144,8 +144,8 @@ package final class StreamInputTable: StreamTable, VersionedTable {
         )
     }
 
-    /// Whether the table follows Parquet files, so that each of its messages is a batch.
-    private var followsParquet: Bool { self.isOfFiles && self.streaming.format == "parquet" }
+    /// Whether the table follows typed files, so that each of its messages is a batch.
+    private var followsBatches: Bool { self.isOfFiles && FormatCatalog.isFollowedInBatches(self.streaming.format) }
 
     /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.
     ///

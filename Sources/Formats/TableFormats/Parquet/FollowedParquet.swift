@@ -152,3 +152,8 @@ private struct SingleFile: FileSource {
         ConnectorError(.internal, retry: .never, "cannot read '\(resource)' through a followed Parquet file")
     }
 }
+
+extension FormatCatalog {
+    /// Returns whether files of a typed format can be followed, in which case their decoder delivers whole batches.
+    package static func isFollowedInBatches(_ format: String?) -> Bool { format == "parquet" }
+}

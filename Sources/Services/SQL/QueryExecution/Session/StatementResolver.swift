@@ -206,7 +206,7 @@ final class StatementResolver: StatementComponent, TableResolver {
         else { return nil }
         do {
             let table = try self.formats.open(files).table
-            guard files.format != "parquet" else { return table }
+            guard !FormatCatalog.isFollowedInBatches(files.format) else { return table }
             let paths = Set(try table.splits(for: ScanRequest(columns: [])).map(\.resource)).sorted()
             if let (first, second) = zip(paths, paths.dropFirst()).first(where: { $1.hasPrefix($0 + ".") }) {
                 self.notify(
