@@ -115,6 +115,11 @@ extension FileTracker {
         if record.kind == .typed {
             // A new file with the same first and last bytes as a deleted one has rows of its own.
             let isRelated = isSameFile || file.stamp == record.stamp || file.path == record.location
+            if match == .full, !isRelated, acceptsShorter, candidate.isMatched, scan.createsSplits {
+                let text =
+                    "'\(file.path)' may be a copy of the removed '\(record.location)', so its rows may be repeated"
+                self.effects.append(.warn(text))
+            }
             guard match == .full, isRelated else { return false }
         }
         if match == .full {
