@@ -9,7 +9,7 @@ SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/simulate-life"
 # Seed 3 fails if it has the events 2 and 5, seed 4 crashes, and seed 5 has a different trace in each run.
 PROGRAM = """#!/usr/bin/env python3
 import json, os, sys
-if sys.argv[1] == "--list":
+if "--list" in sys.argv:
     print(json.dumps({"faults": ["abc example"], "goals": []}))
     sys.exit()
 seed, options = int(sys.argv[1]), dict(word.split("=") for word in sys.argv[2:])
