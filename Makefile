@@ -500,8 +500,8 @@ verify-part-connectors:
 test-custom: build-tests ## Run the connector contract against a build of Weir with custom connectors and the models
 	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*.Custom*Contract.*$(if $(FILTER),$(FILTER)*)'
 
-test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
-	$(WEIR) test jobs/$(NAME)
+test-jobs: build test-broker ## Run the golden jobs with the release binary (NAME=word-count selects one)
+	$(WEIR) test jobs/$(NAME) --python .build/python/bin/python
 	scripts/test-jobs $(WEIR) $(NAME)
 
 .PHONY: test-dashboard

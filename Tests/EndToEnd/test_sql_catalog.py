@@ -167,7 +167,7 @@ class Catalog(WithCatalog):
 
     def test_a_materialized_view_warns_of_what_does_not_stay_current(self):
         self.sql.run(f"""CREATE TABLE log (id INT, total INT, note TEXT) WITH (path = '{self.path}', follow = true);
-            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id = 1 OR to_timestamp(id) < now() -- all
+            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id < 1000 + hour(now()) -- all
             ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM orders ORDER BY id DESC LIMIT 1""")
         self.assertEqual(self.sql.query("TABLE w"), [("2",)])
         for text in ("changes to 'orders'", "rows do not expire", "ORDER BY", "only with REFRESH", "to follow them, read"):
