@@ -501,7 +501,7 @@ test-custom: build-tests ## Run the connector contract against a build of Weir w
 	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*.Custom*Contract.*$(if $(FILTER),$(FILTER)*)'
 
 test-jobs: build test-broker ## Run the golden jobs with the release binary (NAME=word-count selects one)
-	$(WEIR) test jobs/$(NAME) --python .build/python/bin/python
+	$(WEIR) test jobs/$(NAME) --python $(CURDIR)/.build/python/bin/python
 	scripts/test-jobs $(WEIR) $(NAME)
 
 .PHONY: test-dashboard
