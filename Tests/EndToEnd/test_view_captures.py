@@ -50,6 +50,27 @@ class WithDatabase(OnOneNode):
 
 
 class Captures(WithDatabase):
+    def test_one_file_repairs_the_only_view_of_a_renamed_column(self):
+        self.view("total", "SELECT sum(v) FROM a")
+        self.server.sql("ALTER TABLE a RENAME v TO renamed; INSERT INTO a VALUES (2, 5)")
+        self.fails("total", "no column")
+        path = self.write("repair.sql", f"""SET search_path = {self.schema};
+            CREATE OR REPLACE TABLE a WITH (connector = 'postgres-cdc', url = '{self.server.url()}', table_name = 'a');
+            CREATE OR REPLACE MATERIALIZED VIEW total AS SELECT sum(renamed) FROM a""")
+
+        self.weir("sql", "-f", path)
+
+        self.becomes("total", "15")
+
+    def test_a_check_names_the_views_that_take_a_snapshot(self):
+        self.view("old", "SELECT sum(v) FROM a")
+        queries = {"served": "max(v) FROM a", "first": "sum(v) FROM b", "second": "max(v) FROM b"}
+        text = "".join(f"CREATE MATERIALIZED VIEW {name} AS SELECT {query};" for name, query in queries.items())
+
+        lines = self.weir("check", self.write("more.sql", f"SET search_path = {self.schema};" + text)).stdout.splitlines()
+
+        self.assertEqual(["new snapshot" in line for line in lines], [False, True, False])
+
     def test_more_views_than_the_server_has_slots_share_one(self):
         for number in range(12):
             self.view(f"m{number}", f"SELECT sum({'vw'[number % 2]} + {number}) FROM {'ab'[number // 6]}")

@@ -278,6 +278,40 @@ class Files(OnOneNode):
         self.assertEqual(self.outcomes("", 5), (2, ["unchanged", "unchanged", "refused"]))
         self.assertEqual(self.outcomes(), (0, ["unchanged"] * 3))
 
+    def layers(self, column, used=None, setting=""):
+        return self.write(f"{self.schema}.sql", f"""SET search_path = {self.schema};
+            CREATE OR REPLACE TABLE t (k INT, v INT) WITH (path = $input, follow = true);
+            CREATE OR REPLACE MATERIALIZED VIEW sales AS SELECT k, sum(v) AS {column} FROM t GROUP BY k; {setting}
+            CREATE OR REPLACE MATERIALIZED VIEW best AS SELECT max({used or column}) AS {column}, $input AS path FROM sales;
+            CREATE OR REPLACE MATERIALIZED VIEW twice AS SELECT 2 * {column} AS n FROM best""")
+
+    def test_a_file_renames_a_column_in_three_layers(self):
+        self.append("t", (1, 10))
+        self.weir("sql", "-f", self.layers("amount"), *self.input)
+        self.assertEqual(self.weir("check", self.layers("revenue"), *self.input).stdout.count("rebuilt"), 3)
+
+        self.weir("sql", "-f", self.layers("revenue"), *self.input)
+
+        self.append("t", (1, 5))
+        self.assertEqual(self.fresh("twice"), [(30,)])
+
+    def test_a_file_whose_later_definition_does_not_fit_changes_nothing(self):
+        self.append("t", (1, 10))
+        self.weir("sql", "-f", self.layers("amount"), *self.input)
+
+        for edit, text in (("revenue", "typo"), "new definition"), (("revenue", None, "SET timezone = 'UTC';"), "in one file"):
+            self.assertIn(text, self.weir("sql", "-f", self.layers(*edit), *self.input, check=False).stderr)
+
+        self.assertEqual(self.sql.value("SELECT amount FROM sales"), "10")
+
+    def test_a_check_lists_the_stored_views_that_the_file_lacks(self):
+        self.append("t", (1, 10))
+        self.weir("sql", "-f", self.layers("amount"), *self.input)
+
+        note = self.weir("check", self.definitions(), *self.input).stderr
+
+        self.assertIn("and remain: " + ", ".join(f"{self.schema}.{name}" for name in ("best", "sales", "twice")), note)
+
     def test_a_check_names_a_source_that_stays_unavailable(self):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):

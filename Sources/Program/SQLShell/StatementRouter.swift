@@ -181,7 +181,17 @@ package final class StatementRouter {
         _ shell: SQLShell,
         _ cancellation: QueryCancellation
     ) -> QueryOutcome {
-        for (outline, range) in statements where !cancellation.isCancelled {
+        var hasAnnounced: Bool = false
+        defer { if hasAnnounced { Self.announce([], to: session) } }
+        for (index, (outline, range)) in zip(statements.indices, statements) where !cancellation.isCancelled {
+            // A setting could change the meaning of the definitions after it, so each run of them is announced alone.
+            if stores, index == statements.startIndex || statements[index - 1].outline.verb != "create" {
+                let run: [StatementOutline] = statements[index...].prefix { $0.outline.verb == "create" }.map(\.outline)
+                if run.dropFirst().contains(where: \.replacesView) {
+                    Self.announce(run.filter(\.replacesView), to: session)
+                    hasAnnounced = true
+                }
+            }
             let bytes = Self.text(of: outline, stores: stores, shell)
             do {
                 guard try session.run(bytes, in: shell, cancellation: cancellation) else { return .readerGone }
@@ -206,6 +216,13 @@ package final class StatementRouter {
             }
         }
         return cancellation.isCancelled ? .cancelled : .finished
+    }
+
+    /// Names the views that are about to be replaced, so that a change which would break one replaces it too.
+    private static func announce(_ views: [StatementOutline], to session: NodeSession) {
+        let text: String = views.map { String(decoding: $0.bytes, as: UTF8.self) }.joined(separator: "\n;")
+        // An older node refuses the setting, and then checks each statement against the stored dependents.
+        _ = try? session.rows(of: "SET later_definitions = " + text.asQuotedText)
     }
 
     /// Applies the definitions of some files to a copy of the node's catalog.
@@ -238,7 +255,24 @@ package final class StatementRouter {
                 throw failure
             }
         }
-        return try ask { () throws(NodeSession.Problem) in try session.rows(of: "SHOW CHANGES") }
+        let changes = try ask { () throws(NodeSession.Problem) in try session.rows(of: "SHOW CHANGES") }
+        Self.noteOmittedViews(besides: changes.compactMap { $0["name"] }, in: session, shell.console)
+        return changes
+    }
+
+    /// Lists the stored views that the files do not define, in the schemas in which they define anything.
+    private static func noteOmittedViews(besides names: [String], in session: NodeSession, _ console: any ShellConsole)
+    {
+        func schema(_ name: String) -> Substring { name.contains(".") ? name.prefix { $0 != "." } : "" }
+        let (known, schemas): (Set<String>, Set<Substring>) = (Set(names), Set(names.map(schema)))
+        let omitted: [String] = ((try? session.rows(of: "SHOW TABLES")) ?? []).compactMap { row in
+            row["kind"]?.hasSuffix("view") == true ? row["name"] : nil
+        }.filter { !known.contains($0) && schemas.contains(schema($0)) }
+        guard !omitted.isEmpty else { return }
+        console.note(
+            "note: these stored views are not in the file, and remain: \(omitted.joined(separator: ", "))"
+                .escapingControls()
+        )
     }
 
     private static func outcome(

@@ -32,8 +32,14 @@ package struct CapturePlanner {
     /// The union of the columns that the readers need, with the options of the newest reader of each table.
     private var wanted: CaptureUse
 
-    package init(_ name: String, in catalog: CatalogState, script: @escaping Script) {
-        let readers = catalog.readers(ofCapture: name).filter { $0.generation.exclusion == nil }
+    package init(_ name: String, in catalog: CatalogState, isFailing: Bool = false, script: @escaping Script) {
+        let usable = catalog.readers(ofCapture: name).filter { $0.generation.exclusion == nil }
+        // A generation that is being replaced may need the very column whose loss has stopped the capture.
+        let isStopped: Bool = isFailing || catalog[.relation(name)]?.current?.snapshotCause != nil
+        let ids: Set<String> = Set(usable.map(\.generation.id))
+        let readers = usable.filter { view, generation in
+            !isStopped || generation.id != view.current?.id || view.pending.map { ids.contains($0.id) } != true
+        }
         (self.key, self.script, self.readers) = (.relation(name), script, readers.map(\.generation))
         self.isAwaited = readers.contains {
             $0.view.pending?.id == $0.generation.id && catalog.waitsForCapture($0.generation)
@@ -52,7 +58,9 @@ package struct CapturePlanner {
     @discardableResult
     package func apply(to catalog: inout CatalogState, trouble: Trouble?, newID: String, at now: Int64) -> Bool {
         let old = catalog[self.key]
-        let new = self.wanted.parts.isEmpty ? nil : self.next(after: old, trouble, newID, now, &catalog.nextOID)
+        let isFailing: Bool = trouble != nil && trouble?.generation == old?.current?.id
+        let own = isFailing ? CapturePlanner(self.key.name, in: catalog, isFailing: true, script: self.script) : self
+        let new = own.wanted.parts.isEmpty ? nil : own.next(after: old, trouble, newID, now, &catalog.nextOID)
         if new != old { catalog[self.key] = new }
         return new != old
     }

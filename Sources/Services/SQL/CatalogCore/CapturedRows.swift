@@ -63,7 +63,7 @@ package struct CaptureUse: Hashable, Sendable {
         String(decoding: Self.hidingDigests(in: Array(text.utf8)), as: UTF8.self)
     }
 
-    func serves(_ needs: [CapturedRows]) -> Bool {
+    package func serves(_ needs: [CapturedRows]) -> Bool {
         needs.allSatisfy { need in self.parts.contains { $0.serves(need) } }
     }
 }

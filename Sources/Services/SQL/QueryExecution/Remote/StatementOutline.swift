@@ -67,6 +67,12 @@ package struct StatementOutline {
             || self.verb == "create" && self.operands.first == "table" && !self.operands.contains("with")
     }
 
+    /// Whether the statement replaces a view that is not temporary.
+    package var replacesView: Bool {
+        let start: [String] = self.words.prefix(4).map(\.text)
+        return start.starts(with: ["create", "or", "replace"]) && ["view", "materialized"].contains(start.last)
+    }
+
     package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }
 
     /// Whether the statement concerns a kind of object that only the stored catalog has.

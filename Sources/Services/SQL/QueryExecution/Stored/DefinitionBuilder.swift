@@ -69,6 +69,7 @@ struct DefinitionBuilder: StatementComponent {
         _ mode: CreationMode,
         _ statement: Statement
     ) throws(QueryError) {
+        self.session.server?.laterDefinitions.remove(statement)
         let dialect = self.session.catalog.dialect
         defer { self.session.catalog.dialect = dialect }
         try Deployer(builder: self).deploy(repairs: mode == .replace, replaces: mode == .replace) {
@@ -109,7 +110,7 @@ struct DefinitionBuilder: StatementComponent {
     }
 
     /// Returns an object with its name, text and settings.
-    private func newObject(
+    func newObject(
         _ kind: StoredObject.Kind,
         _ name: Name,
         _ statement: Statement

@@ -68,6 +68,7 @@ struct ServerCatalog: Sendable {
     let views: any ViewProvider
     let isAdmin: Bool
     var dryRun: DryRun?
+    var laterDefinitions = LaterDefinitions()
 }
 
 /// The description of a statement that runs against the stored catalog instead of being bound.

@@ -107,12 +107,44 @@ struct DeploymentPlanner: StatementComponent {
             guard error.cause == .query, error.code != "not-ready" else {
                 throw QueryError(error.code, error.message, help: error.help, cause: error.cause)
             }
+            if let step = try self.laterStep(of: old, after: root) { return step }
             throw QueryError(
                 "dependent-objects",
                 "cannot change \(root.title), because that would break \(old.title): \(error.message)",
                 help:
-                    "change or drop '\(old.name)' first; to rename a column, add the new one before you remove the old one"
+                    old.kind == .view
+                    ? "change or drop '\(old.name)' first; to rename a column, add the new one before you remove the old one"
+                    : "change or drop '\(old.name)' first, or replace both in one file with weir sql --file"
             )
+        }
+    }
+
+    /// Returns the step to the definition that the running file has for a dependent, if it can be taken at once.
+    private mutating func laterStep(
+        of old: StoredObject,
+        after root: StoredObject
+    ) throws(QueryError) -> Deployment.Step? {
+        guard let object = try self.session.server?.laterDefinitions.object(replacing: old, self.builder),
+            try self.builder.server.views.supportsLayers()
+        else { return nil }
+        let earlier: [String] = exchange(&self.warnings, with: [])
+        defer { self.warnings = earlier + self.warnings }
+        do throws(QueryError) {
+            let bound = try self.builder.rebind(object, in: self.future, seeing: nil)
+            try self.future.checkRequirements(of: bound.object)
+            // A plain view would name columns that its input has only once it is rebuilt.
+            let inputs: [ObjectKey] = bound.object.definition.dependencies.map(\.key)
+            guard old.kind != .view || self.future.expansion(of: inputs).allSatisfy({ self.rebuilt[$0] == nil }) else {
+                return nil
+            }
+            return try self.step(from: old, to: bound, rebuilding: nil, cause: nil)
+        } catch {
+            guard error.cause == .query, error.code != "not-ready" else {
+                throw QueryError(error.code, error.message, help: error.help, cause: error.cause)
+            }
+            let message: String = "cannot change \(root.title), because the new definition of \(old.title) is invalid"
+            let help: String = "correct it, and define its other inputs before '\(root.name)'"
+            throw QueryError("dependent-objects", "\(message): \(error.message)", help: help)
         }
     }
 

@@ -33,6 +33,7 @@ final class DryRun: Sendable {
     /// The cluster's own catalog, or nil if a file is checked without a server, in which case nothing is recorded.
     let original: (any CatalogStore)?
     private let state = Mutex<(entries: [Entry], started: Set<ObjectKey>)>(([], []))
+    private let snapshots = Mutex<[CaptureUse]>([])
 
     /// Whether the session cannot end the dry run, because it checks a file that may try to.
     let isPermanent: Bool
@@ -87,7 +88,20 @@ final class DryRun: Sendable {
                 self.state.withLock { _ = $0.started.insert(step.key) }
             }
             guard outcome != .unchanged || step.key == deployment.steps[0].key else { continue }
-            self.record(outcome, of: object.name, kind: object.kind.rawValue, because: step.reason)
+            let snapshot: String =
+                self.takesSnapshot(object.pending, in: state) ? "it takes a new snapshot of its database" : ""
+            let reason: String = [step.reason, snapshot].filter { !$0.isEmpty }.joined(separator: "; ")
+            self.record(outcome, of: object.name, kind: object.kind.rawValue, because: reason)
+        }
+    }
+
+    /// Returns whether a generation needs a snapshot that neither its capture nor an earlier statement provides.
+    private func takesSnapshot(_ generation: Generation?, in state: CatalogState) -> Bool {
+        guard let generation, let use = generation.capture, state.waitsForCapture(generation) else { return false }
+        return self.snapshots.withLock { taken in
+            guard !taken.contains(where: { $0.name == use.name && $0.serves(use.parts) }) else { return false }
+            taken.append(use)
+            return true
         }
     }
 }
