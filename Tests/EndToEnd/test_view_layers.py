@@ -11,6 +11,7 @@ import time
 import harness
 import nodes
 import pgwire
+import serving
 from harness import WEIR
 from postgres_server import CopiedServer
 from test_view_changes import OnOneNode
@@ -48,6 +49,18 @@ class Layers(WithTotals):
 
         self.until(lambda: self.sql.value("TABLE top") == "2", "the change arrives")
         self.assertIn("top: equal", self.weir("verify", f"{self.schema}.top").stdout)
+
+    def test_a_reader_stores_only_the_rows_that_pass_its_filter(self):
+        self.append("t", *((k, k * 7_919 % 1_000_003) for k in range(3, 20_000)))
+        self.run_all("REFRESH MATERIALIZED VIEW totals", "CREATE MATERIALIZED VIEW whole AS SELECT sum(k + s) FROM totals",
+                     "CREATE MATERIALIZED VIEW few AS SELECT sum(s) FROM totals WHERE k < 3")
+
+        def size(view):
+            lines = serving.request(self.nodes[0].http, "GET", "/metrics").text.splitlines()
+            mark = f'"{self.status(view, "job")}"'
+            return sum(float(line.split()[-1]) for line in lines if line.startswith("weir_stream_checkpoint_bytes") and mark in line)
+
+        self.until(lambda: 0 < size("few") < size("whole") / 10, "the checkpoint of the filtered view is small")
 
     def test_a_refresh_includes_the_input_of_all_ancestors(self):
         self.run_all("ALTER MATERIALIZED VIEW totals SET (freshness = '1 h')",

@@ -152,6 +152,15 @@ struct LoweredQuery: Sendable {
         self.query.stages.flatMap { stage in stage.edges.filter { $0.producer == producer }.map { ($0, stage) } }
     }
 
+    /// Returns a condition that cannot fail, and without which every edge of a stage drops a row before it uses it.
+    func leadingCondition(after stage: Int) -> Expressions.Expression? {
+        let conditions: [Expressions.Expression] = self.edges(from: .stage(stage)).map { edge, _ in
+            guard case .filter(let tests, _)? = edge.steps.first else { return .always }
+            return .all(Array(tests.prefix { !$0.canFail && !$0.isVolatile }))
+        }
+        return conditions.isEmpty || conditions.contains(.always) ? nil : .any(conditions)
+    }
+
     /// Returns whether rows that cause an expression error on one of the producer's edges are skipped.
     ///
     /// Only source rows can be skipped, because skipping an operator's result would not undo the change to its state.

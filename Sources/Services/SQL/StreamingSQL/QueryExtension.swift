@@ -172,7 +172,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             context.isPrompt = self.promptStages.contains(index)
             return QueryStageOperator(
                 stage,
-                try self.makeOperation(of: stage, failures, context),
+                try self.makeOperation(of: index, failures, context),
                 holders: context.holders,
                 ports: ports,
                 edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, failures),
@@ -207,11 +207,11 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     }
 
     private func makeOperation(
-        of stage: StreamQuery.Stage,
+        of index: Int,
         _ failures: FailedRows,
         _ context: StreamContext
     ) throws(QueryError) -> any StreamOperator {
-        let directory = self.resources.spillDirectory
+        let (stage, directory) = (self.lowered.query.stages[index], self.resources.spillDirectory)
         if case .sink(let side, _) = stage.operation, !self.views.isEmpty {
             let stages = self.lowered.query.stages
             let skipping = Set(
@@ -232,6 +232,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             return try DifferenceOperator(
                 source,
                 reading: fields,
+                // A job may resume with another filter, whereas a view is then rebuilt.
+                where: self.view == nil ? nil : self.lowered.leadingCondition(after: index),
                 isInView: self.view != nil,
                 agreeing: self.captured,
                 failures: failures,

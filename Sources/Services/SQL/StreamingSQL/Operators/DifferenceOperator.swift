@@ -1,5 +1,6 @@
 internal import CatalogCore
 internal import Columns
+internal import Expressions
 internal import QueryExecution
 internal import RowState
 internal import StreamFormats
@@ -9,7 +10,7 @@ internal import ViewSnapshots
 
 /// The operator that turns the checkpoints of a materialized view, or of one table of a capture, into changes.
 ///
-/// Its state is the columns that the query reads, as it last read them. A whole difference precedes the next barrier, so
+/// Its state is the columns that the query reads, as it last read them, in the rows that pass its first filter. A whole difference precedes the next barrier, so
 /// a checkpoint of this stream has one checkpoint of the view.
 final class DifferenceOperator: StreamOperator, MemoryHolder {
     /// A version of the input, with the positions of the stored columns in it.
@@ -26,6 +27,11 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     /// The columns in the order of their names, in which they are stored, and their positions in the output.
     private let stored: [Field]
     private let output: [Int]
+
+    /// The test for the rows that are stored and emitted, or nil for all of them.
+    ///
+    /// An earlier release stored the other rows too, so differences are filtered as well, and those rows are ignored.
+    private var filter: RowFilter?
 
     /// Whether the stream waits for its own replacement if it cannot follow the view, instead of failing.
     private let waitsForReplacement: Bool
@@ -48,6 +54,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     init(
         _ source: ViewSource,
         reading wanted: [Field],
+        where condition: Expression?,
         isInView: Bool,
         agreeing agreed: BarrierValue<ViewFeedState>,
         failures: FailedRows,
@@ -64,6 +71,15 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
             try ViewLayout(stored.map(\.type.storage) + (self.hasErrorColumn ? [.bytes] : []), key: key)
         )
         context.holders.add(self)
+        guard let test = condition?.replacingColumns({ .column(self.output[$0], $1) }) else { return }
+        // A value that cannot be decoded is an error even in a row that the filter would remove.
+        let hasError: Expression = Expression.column(stored.count, .bytea).isNullTest.negated
+        self.filter = try RowFilter([self.hasErrorColumn ? .any([hasError, test]) : test])
+    }
+
+    private func filtered(_ changes: ChangeBatch) throws(QueryError) -> ChangeBatch {
+        guard let passed = try self.filter?.select(changes.rows), passed.count < changes.count else { return changes }
+        return changes.gathered(passed)
     }
 
     /// Whether the stored rows end with the error of a value, which also gives a column to rows without any.
@@ -168,7 +184,8 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
             return nil
         case .collecting(let all, let input, var collected):
             if let changes = all.next() {
-                try collected.add(self.projected(changes, input))
+                let kept: ChangeBatch = try self.filtered(self.projected(changes, input))
+                if kept.count > 0 { try collected.add(kept) }
                 self.work = .collecting(all, input, collected)
             } else {
                 try collected.commit()
@@ -180,13 +197,14 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
                 self.finish(input.version)
                 break
             }
+            let kept: ChangeBatch = try self.filtered(isProjected ? found : self.projected(found, input))
             // All retractions precede the insertions, so nothing has been emitted yet.
-            guard !self.source.traits.onlyAppends || found.weights?.int64s[0] ?? 1 > 0 else {
+            guard !self.source.traits.onlyAppends || kept.count == 0 || kept.weights?.int64s[0] ?? 1 > 0 else {
                 try self.stop(because: "rows have been removed from it")
                 break
             }
             self.work = .emitting(difference, input, isProjected: isProjected)
-            return try self.accept(isProjected ? found : self.projected(found, input))
+            if kept.count > 0 { return try self.accept(kept) }
         }
         return ChangeBatch(ColumnBatch(self.output.map { Column(self.stored[$0].type.storage, count: 0) }, count: 0))
     }
