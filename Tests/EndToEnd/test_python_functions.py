@@ -184,6 +184,11 @@ class PythonFunctions(WithCode):
 
         self.assertEqual(self.lines("doubled"), [{"y": 42}])
 
+    def test_a_test_accepts_a_relative_interpreter(self):
+        relative = os.path.relpath(python_tools.PYTHON, self.directory)
+
+        self.weir("test", harness.ROOT / "jobs/browser-traffic", "--python", relative)
+
     def test_printed_text_goes_to_standard_error(self):
         done = self.weir("sql", function("noisy") + "SELECT noisy(1) AS y", "--format", "csv")
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import Platform
 
 /// The option that selects the interpreter of a local run.
@@ -10,5 +11,10 @@ struct PythonOption: ParsableArguments {
     var python: String?
 
     /// Applies the option, which happens before the command starts any thread.
-    func validate() { if let python { PythonInterpreter.choose(python) } }
+    func validate() {
+        // A test runs in the folder of its job, and a link must stay a link to select its virtual environment.
+        guard let path = self.python ?? PythonInterpreter.chosen else { return }
+        let isRelative: Bool = path.contains("/") && !path.hasPrefix("/")
+        PythonInterpreter.choose(isRelative ? "\(FileManager.default.currentDirectoryPath)/\(path)" : path)
+    }
 }
