@@ -60,7 +60,7 @@ class WithClass:
 
 
 @harness.long_test
-class MariaDBContract(WithClass, contract.Contract):
+class MariaDBTables(WithClass, contract.Contract):
     target = "weir:Database"
     has_upserts = True
 
@@ -115,7 +115,7 @@ class MariaDBContract(WithClass, contract.Contract):
 
 
 @harness.long_test
-class DeltaContract(WithClass, contract.Contract):
+class DeltaTables(WithClass, contract.Contract):
     target = "weir:Delta"
     has_upserts = has_schema = True
 
@@ -134,7 +134,7 @@ os._exit(0)"""
 
 
 @harness.long_test
-class RabbitMQContract(WithClass, contract.Contract):
+class RabbitMQQueues(WithClass, contract.Contract):
     target = "queues.py:Queue"
     sql_roles = lisp_roles = frozenset({"stream source", "stream sink"})
     is_unbounded = True
