@@ -290,8 +290,9 @@ class Files(OnOneNode):
         self.weir("sql", "-f", self.layers("amount"), *self.input)
         self.assertEqual(self.weir("check", self.layers("revenue"), *self.input).stdout.count("rebuilt"), 3)
 
-        self.weir("sql", "-f", self.layers("revenue"), *self.input)
+        done = self.weir("sql", "-f", self.layers("revenue"), *self.input)
 
+        self.assertIn("best' takes its later definition now", done.stderr)
         self.append("t", (1, 5))
         self.assertEqual(self.fresh("twice"), [(30,)])
 

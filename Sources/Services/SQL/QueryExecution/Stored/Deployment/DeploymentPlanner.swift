@@ -128,7 +128,9 @@ struct DeploymentPlanner: StatementComponent {
             try self.builder.server.views.supportsLayers()
         else { return nil }
         let earlier: [String] = exchange(&self.warnings, with: [])
-        defer { self.warnings = earlier + self.warnings }
+        // The file may fail before it reaches that definition, and its user must then know that it applies.
+        let notice: String = "\(old.title) takes its later definition now, because \(root.title) changes"
+        defer { self.warnings = earlier + [notice] + self.warnings }
         do throws(QueryError) {
             let bound = try self.builder.rebind(object, in: self.future, seeing: nil)
             try self.future.checkRequirements(of: bound.object)
