@@ -145,9 +145,9 @@ class Layers(WithTotals):
         self.until(lambda: self.sql.value("TABLE steps") == "3" and "has had input" in str(self.sql.notices), "reads warn")
         self.assertEqual((self.fresh("steps"), self.status("steps", "error")), ([(4,)], None))
 
-    def test_two_paths_from_one_view_need_consent_if_one_cannot_be_expanded(self):
+    def test_two_paths_from_one_view_need_consent_if_one_has_a_batch_view(self):
         self.append("u", (1, 1))
-        self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW mixed AS SELECT k, v + s AS x FROM u JOIN totals USING (k)")
+        self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW mixed WITH (refresh = '1 h') AS SELECT k, 1 + s AS x FROM totals")
         create = "CREATE MATERIALIZED VIEW both_paths {} AS SELECT x + s FROM mixed JOIN totals USING (k) JOIN u USING (k)"
 
         self.refuses(create.format(""), "0A000", "transaction in one before the other")
@@ -166,21 +166,22 @@ class Layers(WithTotals):
         self.append("t", (1, 1))
         self.until(lambda: self.sql.value("TABLE priced") == "180", "the view still follows its input")
 
-    def test_a_join_has_the_random_values_of_its_input_and_warns_of_skew(self):
+    def test_a_join_has_the_random_values_of_its_input(self):
         self.run_all("CREATE MATERIALIZED VIEW raw AS FROM t", "CREATE MATERIALIZED VIEW tagged AS SELECT k, random() AS r FROM raw")
-        create = "CREATE OR REPLACE MATERIALIZED VIEW joined {} AS SELECT DISTINCT r FROM tagged JOIN raw USING (k)"
 
-        self.run_all(create.format(""), create.format("WITH (allow_skew = true)"))
+        self.sql.run("CREATE MATERIALIZED VIEW joined AS SELECT DISTINCT r FROM tagged JOIN raw USING (k)")
 
         self.assertCountEqual(self.sql.query("TABLE joined"), self.sql.query("SELECT r FROM tagged"))
-        self.assertEqual(sum("allow_skew" in notice.message for notice in self.sql.notices), 1)
+        self.assertNotIn("allow_skew", str(self.sql.notices))
 
-    def test_a_job_that_reads_two_related_views_is_warned_of_skew(self):
-        self.sql.run("CREATE MATERIALIZED VIEW above AS FROM totals")
+    def test_a_job_that_reads_a_view_and_a_batch_view_of_it_is_warned_of_skew(self):
+        self.run_all("CREATE MATERIALIZED VIEW above WITH (refresh = '1 h') AS FROM totals", "CREATE MATERIALIZED VIEW live AS FROM totals")
         sources = "".join(f'(source {name} (stored-table "{self.schema}.{name}")) (sink {name} (distributed-path "{self.folder}/{name}"))'
                           for name in ("totals", "above"))
         for name, text, warns in [("two.sql", f"FROM {self.schema}.totals JOIN {self.schema}.above USING (k, s)", True),
-                                  ("two.fl", f"(define-dataflow two {sources})", True), ("one.sql", f"FROM {self.schema}.above", False)]:
+                                  ("two.fl", f"(define-dataflow two {sources})", True),
+                                  ("one.sql", f"FROM {self.schema}.above", False),
+                                  ("live.sql", f"FROM {self.schema}.totals JOIN {self.schema}.live USING (k, s)", False)]:
             done = self.weir("submit", self.write(name, text))
             self.cancel(done.stdout.split()[0])
 

@@ -113,6 +113,8 @@ private struct CompleteSource: FileSource, LogSource, TransactionalSource, TypeI
     let fingerprint: [String: UInt64] = [:]
     let evidence: [UInt8]? = nil
 
+    func separate(as table: any SeparateTable) {}
+
     var sourceCapabilities: SourceCapabilities {
         var all = SourceCapabilities()
         (all.files, all.log, all.transactions, all.inference) = (self, self, self, self)

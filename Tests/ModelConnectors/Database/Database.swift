@@ -23,6 +23,9 @@ package struct Database: ModelState {
         var names: [String]
         var types: [ColumnType]
         var rows: [[Value]] = []
+
+        /// The number of times that the table has been rewritten, after which a reader needs a new snapshot.
+        var rewriteCount = 0
     }
 
     /// The connection that is reading a slot, or is about to create it.
@@ -82,9 +85,12 @@ package struct Database: ModelState {
         self[table] = Relation(
             names: old.names + [name],
             types: old.types + [type],
-            rows: old.rows.map { $0 + [Value.null] }
+            rows: old.rows.map { $0 + [Value.null] },
+            rewriteCount: old.rewriteCount
         )
     }
+
+    package mutating func rewrite(_ table: String) { self[table].rewriteCount += 1 }
 
     /// Exchanges the names of two columns, whose values keep their positions.
     package mutating func exchangeColumns(_ first: String, _ second: String, of table: String) {

@@ -12,7 +12,7 @@ final class DatabaseReader: TransactionalReader {
         private let sources: [DatabaseSource]
         private let wake: @Sendable () -> Void
         private var members: [Int: DatabaseReceiver.Member] = [:]
-        private var position: Int64 = 0
+        private var positions: [Int: Int64] = [:]
         private(set) var receiver: DatabaseReceiver?
 
         init(_ sources: [DatabaseSource], wake: @escaping @Sendable () -> Void) {
@@ -25,11 +25,14 @@ final class DatabaseReader: TransactionalReader {
                 throw Database.failure("the split '\(split.name)' is not that of a table")
             }
             self.members[index] = DatabaseReceiver.Member(source: self.sources[index], bookmark: bookmark)
-            // The positions can differ only by a part of the log that has no changes of these tables.
-            self.position = max(self.position, split.position)
+            self.positions[index] = split.position
             guard self.members.count == self.sources.count else { return }
             let members = self.sources.indices.compactMap { self.members[$0] }
-            let receiver = DatabaseReceiver(members, position: self.position, wake: self.wake)
+            let receiver = DatabaseReceiver(
+                members,
+                positions: self.sources.indices.map { self.positions[$0] ?? 0 },
+                wake: self.wake
+            )
             do { try DetachedThread.start(name: "model-changes") { receiver.run() } } catch {
                 throw Database.failure("\(error)")
             }
@@ -53,7 +56,10 @@ final class DatabaseReader: TransactionalReader {
 
     private var state: DatabaseReceiver.State? { self.group.receiver?.current }
     var allowsBarrier: Bool { self.state?.queue.allowsBarrier ?? true }
-    var position: Int64 { self.state?.queue.position ?? 0 }
+    var position: Int64 {
+        self.state.map { $0.members.standings[self.index] == .following ? $0.queue.position : 0 } ?? 0
+    }
+    var hasSnapshot: Bool { self.state?.queue.position ?? 0 > 0 }
     var warning: String? { self.state?.warning }
     var historyMark: Int64? { nil }
 
@@ -69,6 +75,7 @@ final class DatabaseReader: TransactionalReader {
             ($0.failure, $0.failure == nil ? $0.queue.take(for: index) : [], $0.queue.position)
         }
         if let failure { throw failure }
+        receiver.completeJoin()
         self.delivered = messages.map { Buffer(copying: DatabaseFormat.encode($0)) }
         for buffer in self.delivered {
             let time = SystemWallClock().millisecondsSince1970
@@ -86,7 +93,7 @@ final class DatabaseReader: TransactionalReader {
     }
 
     func endPosition(of split: Int) -> Int64? {
-        self.state.map { $0.queue.position + Int64($0.queue.pendingCount(of: self.index)) }
+        self.state.map { self.position + Int64($0.queue.pendingCount(of: self.index)) }
     }
 
     func advance(of split: Int) -> SplitAdvance {

@@ -11,6 +11,7 @@ final class DatabaseReceiver: Sendable {
 
     struct State: Sendable {
         var queue: DatabaseQueue
+        var members: LogMembers
 
         /// Whether a checkpoint may need the slot.
         var isNeeded: Bool
@@ -24,6 +25,9 @@ final class DatabaseReceiver: Sendable {
     }
 
     private static let probeMilliseconds: Int64 = 1_000
+
+    /// The time for which a joining table has only a part of its rows.
+    private static let joiningMilliseconds: Int64 = 1_500
     private static let closingMilliseconds: Int64 = 5_000
 
     let state: Mutex<State>
@@ -36,8 +40,14 @@ final class DatabaseReceiver: Sendable {
     private let closed = Wakeup()
     private let ended = Wakeup()
 
-    init(_ members: [Member], position: Int64, wake: @escaping @Sendable () -> Void) {
-        self.state = Mutex(State(queue: DatabaseQueue(position: position), isNeeded: position > 0))
+    init(_ members: [Member], positions: [Int64], wake: @escaping @Sendable () -> Void) {
+        // The positions of other tables can differ only by a part of the log that has none of their changes.
+        let position: Int64 = positions.max() ?? 0
+        let standings = LogMembers(
+            positions: members[0].source.separateTable == nil ? positions.map { _ in position } : positions,
+            failed: Set(members.indices.filter { members[$0].source.separateTable?.failure != nil })
+        )
+        self.state = Mutex(State(queue: DatabaseQueue(position: position), members: standings, isNeeded: position > 0))
         self.members = members
         self.wake = wake
     }
@@ -88,11 +98,16 @@ final class DatabaseReceiver: Sendable {
             { $0.sessions[self.slot] = Database.Session(id: self.session) }
         )
         if self.current.queue.received == 0 { try self.readSnapshot() }
+        var joinsAt: Int64?
         while !self.current.isClosed {
             guard self.client.server.isReachable else { throw ModelServer<Database>.outage }
             let time = SystemMonotonicClock().milliseconds
             let database = self.client.server.current
             try self.readLog(of: database, at: time)
+            if !self.current.members.joining.isEmpty, time >= joinsAt ?? .min {
+                try self.join(database, isComplete: joinsAt != nil)
+                joinsAt = time + Self.joiningMilliseconds
+            }
             let released = self.current.released
             if database.sessions[self.slot]?.owesReply == true || released > database.slots[self.slot] ?? .max {
                 try self.send { $0.slots[self.slot] = $0.slots[self.slot].map { max($0, released) } }
@@ -103,10 +118,7 @@ final class DatabaseReceiver: Sendable {
 
     private func readSnapshot() throws(ConnectorError) {
         let database = try self.send { _ in }
-        let rows = Set(self.members.map(\.source.table)).sorted().flatMap { table -> [Database.Change] in
-            (database.tables[table]?.rows ?? []).map { Database.Change.upsert(table: table, row: $0) }
-        }
-        let entries = self.entries(of: rows, try self.layouts(in: database))
+        let entries = self.snapshot(of: database, try self.layouts(of: self.current.members.followed, in: database))
         // An existing slot is kept, because its transactions before the snapshot are skipped.
         if !self.isTemporary, database.slots[self.slot] == nil {
             self.state.withLock { $0.createdAt = database.endOfLog }
@@ -114,6 +126,38 @@ final class DatabaseReceiver: Sendable {
         }
         self.state.withLock { $0.queue.add(entries, through: database.endOfLog) }
         self.wake()
+    }
+
+    private func snapshot(of database: Database, _ layouts: [Int: [Int]]) -> [DatabaseQueue.Entry] {
+        let rows = Set(self.members.map(\.source.table)).sorted().flatMap { table -> [Database.Change] in
+            (database.tables[table]?.rows ?? []).map { Database.Change.upsert(table: table, row: $0) }
+        }
+        let truncations = layouts.sorted { $0.key < $1.key }.filter { self.members[$0.key].source.separateTable != nil }
+            .map { DatabaseQueue.Entry(member: $0, message: .init(row: $1.map { _ in .null }, weight: .min)) }
+        return truncations + self.entries(of: rows, layouts)
+    }
+
+    /// Delivers the rows of the joining tables, of which checkpoints first see a part that no reader may show.
+    private func join(_ database: Database, isComplete: Bool) throws(ConnectorError) {
+        let entries = self.snapshot(of: database, try self.layouts(of: self.current.members.joining, in: database))
+        self.state.withLock { state in
+            state.queue.add(
+                isComplete ? entries : entries.dropLast(entries.count > 1 ? 1 : 0),
+                through: database.endOfLog
+            )
+            if isComplete { state.members.admit(from: database.endOfLog) }
+        }
+        self.wake()
+    }
+
+    /// Gives the admitted tables their positions once their rows have been delivered.
+    func completeJoin() {
+        let reached: [Int] = self.state.withLock { state in
+            let admitted: [Int] = state.members.followed.filter { state.members.standings[$0] != .following }
+            guard admitted.allSatisfy({ state.queue.pendingCount(of: $0) == 0 }) else { return [] }
+            return state.members.advance(to: state.queue.position)
+        }
+        for member in reached { self.members[member].source.separateTable?.noteChange() }
     }
 
     private func readLog(of database: Database, at time: Int64) throws(ConnectorError) {
@@ -127,7 +171,7 @@ final class DatabaseReceiver: Sendable {
                 "the replication slot \(self.slot) is at \(confirmed), and cannot resume at \(start)"
             )
         }
-        let layouts = try self.layouts(in: database)
+        let layouts = try self.layouts(of: self.current.members.followed, in: database)
         let transactions = database.log.dropFirst(Int(start) - 1).map { self.entries(of: $0, layouts) }
         self.state.withLock { state in
             for (index, entries) in transactions.enumerated() {
@@ -139,23 +183,31 @@ final class DatabaseReceiver: Sendable {
         if transactions.contains(where: { !$0.isEmpty }) { self.wake() }
     }
 
-    /// Returns the positions of each member's columns.
-    private func layouts(in database: Database) throws(ConnectorError) -> [[Int]] {
-        try self.members.map { member throws(ConnectorError) in
-            try member.source.positions(in: database, since: member.bookmark)
+    /// Returns the positions of some members' columns, and gives up the members that can fail alone.
+    private func layouts(of indexes: [Int], in database: Database) throws(ConnectorError) -> [Int: [Int]] {
+        var layouts: [Int: [Int]] = [:]
+        for (index, member) in self.members.enumerated() where indexes.contains(index) {
+            do { layouts[index] = try member.source.positions(in: database, since: member.bookmark) } catch {
+                guard let table = member.source.separateTable, self.state.withLock({ $0.members.lose(index) }) else {
+                    throw error
+                }
+                table.fail(because: error.message)
+            }
         }
+        return layouts
     }
 
-    private func entries(of changes: [Database.Change], _ layouts: [[Int]]) -> [DatabaseQueue.Entry] {
+    private func entries(of changes: [Database.Change], _ layouts: [Int: [Int]]) -> [DatabaseQueue.Entry] {
         var entries: [DatabaseQueue.Entry] = []
         for change in changes {
             for (index, member) in self.members.enumerated() {
+                guard let layout = layouts[index] else { continue }
                 let message: DatabaseFormat.Message
                 switch change {
                 case .upsert(let table, let row) where table == member.source.table:
-                    message = .init(row: layouts[index].map { row[$0] }, weight: 1)
+                    message = .init(row: layout.map { row[$0] }, weight: 1)
                 case .delete(let table, let key) where table == member.source.table:
-                    message = .init(row: layouts[index].map { $0 == 0 ? key : .null }, weight: -1)
+                    message = .init(row: layout.map { $0 == 0 ? key : .null }, weight: -1)
                 default: continue
                 }
                 entries.append(DatabaseQueue.Entry(member: index, message: message))

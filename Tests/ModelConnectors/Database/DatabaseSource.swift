@@ -9,18 +9,19 @@ struct DatabaseBookmark: Sendable {
 
     let table: String
     let slot: String
+    let rewriteCount: Int
 
     /// The names of the table's columns when the job started.
     let columns: [String]
 
-    var name: String { ([self.table, self.slot] + self.columns).joined(separator: "@") }
+    var name: String { ([self.table, self.slot, "\(self.rewriteCount)"] + self.columns).joined(separator: "@") }
 }
 
 extension DatabaseBookmark {
     init?(_ name: String) {
         let parts = name.split(separator: "@").map { String($0) }
-        guard parts.count > 2 else { return nil }
-        self.init(table: parts[0], slot: parts[1], columns: Array(parts[2...]))
+        guard parts.count > 2, let count = Int(parts[2]) else { return nil }
+        self.init(table: parts[0], slot: parts[1], rewriteCount: count, columns: Array(parts[3...]))
     }
 }
 
@@ -32,6 +33,7 @@ final class DatabaseSource: TransactionalSource, CapableSource {
     /// The signal that makes the receiver read the end of the log.
     let probe = Mutex<Wakeup?>(nil)
     private let fields: [Field]?
+    private let separation = Mutex<(any SeparateTable)?>(nil)
 
     init(_ client: DatabaseClient, table: String, fields: [Field]?) {
         self.client = client
@@ -51,6 +53,8 @@ final class DatabaseSource: TransactionalSource, CapableSource {
     var fingerprint: [String: UInt64] { [:] }
 
     func compare(with fingerprint: [String: UInt64], reporting report: @escaping @Sendable (String) -> Void) {}
+    var separateTable: (any SeparateTable)? { self.separation.withLock { $0 } }
+    func separate(as table: any SeparateTable) { self.separation.withLock { $0 = table } }
     func title(ofSplit name: String) -> String { DatabaseBookmark(name)?.table ?? name }
     func discoverLaterSplits() -> [StreamSplit] { [] }
 
@@ -71,23 +75,37 @@ final class DatabaseSource: TransactionalSource, CapableSource {
         owner: String?
     ) throws(ConnectorError) -> [StreamSplit] {
         let sources = members.compactMap { $0 as? DatabaseSource }
-        var splits: [StreamSplit] = zip(sources, known).compactMap { source, restored in
+        let restored: [StreamSplit?] = zip(sources, known).map { source, restored in
             restored.first { DatabaseBookmark($0.name)?.table == source.table }
+        }
+        let splits: [StreamSplit] = restored.compactMap(\.self)
+        if self.separateTable != nil, let read = splits.first(where: { $0.position > 0 }),
+            let slot = DatabaseBookmark(read.name)?.slot
+        {
+            return try zip(sources, restored).map { source, split throws(ConnectorError) in
+                if let split, split.position > 0 { split } else { try source.newSplit(in: slot, mayFail: true) }
+            }
         }
         // A job that resumes needs no connection here, so that it waits for an unavailable server like a running one.
         if splits.count == sources.count { return splits }
-        guard !known.joined().contains(where: { DatabaseBookmark($0.name) != nil }) else {
+        guard self.separateTable != nil || !known.joined().contains(where: { DatabaseBookmark($0.name) != nil }) else {
             throw Database.snapshotFailure("a table was not part of the job's snapshot")
         }
         let slot = owner.map(Self.slotName) ?? "\(DatabaseBookmark.temporaryPrefix)\(SystemEntropy().next())"
-        for source in sources {
-            let database = try source.client.read()
-            let columns = try database.fields(of: source.table).map(\.name)
-            let bookmark = DatabaseBookmark(table: source.table, slot: slot, columns: columns)
-            _ = try source.positions(in: database, since: bookmark)
-            splits.append(StreamSplit(name: bookmark.name, position: 0))
+        return try sources.map { source throws(ConnectorError) in try source.newSplit(in: slot, mayFail: false) }
+    }
+
+    private func newSplit(in slot: String, mayFail: Bool) throws(ConnectorError) -> StreamSplit {
+        let database = try self.client.read()
+        let (columns, count) = (
+            database.tables[self.table]?.names ?? [], database.tables[self.table]?.rewriteCount ?? 0
+        )
+        let bookmark = DatabaseBookmark(table: self.table, slot: slot, rewriteCount: count, columns: columns)
+        do { _ = try self.positions(in: database, since: bookmark) } catch {
+            guard mayFail else { throw error }
+            self.separateTable?.fail(because: error.message)
         }
-        return splits
+        return StreamSplit(name: bookmark.name, position: 0)
     }
 
     private static func slotName(of owner: String) -> String {
@@ -99,6 +117,9 @@ final class DatabaseSource: TransactionalSource, CapableSource {
     func positions(in database: Database, since bookmark: DatabaseBookmark) throws(ConnectorError) -> [Int] {
         guard let fields = self.fields else { throw self.onlyForStreams }
         let positions = try database.positions(of: fields, in: self.table)
+        guard database.tables[self.table]?.rewriteCount == bookmark.rewriteCount else {
+            throw Database.snapshotFailure("\(self.table) has been rewritten")
+        }
         for (field, position) in zip(fields, positions) where bookmark.columns.firstIndex(of: field.name) != position {
             let problem =
                 position < bookmark.columns.count

@@ -17,6 +17,9 @@ package protocol TransactionalSource: StreamSource {
     /// Sets the restored fingerprint and the receiver of differences from it, before splits are discovered.
     func compare(with fingerprint: [String: UInt64], reporting report: @escaping @Sendable (String) -> Void)
 
+    /// Lets this member join a group that has resumed, and fail alone; it is called before splits are discovered.
+    func separate(as table: any SeparateTable)
+
     /// Checks that the members can be read, and returns the split of each, without changing the external system.
     ///
     /// `known` holds each member's splits in the restored checkpoint. `owner` identifies the job across restarts, and is
@@ -52,6 +55,9 @@ package protocol TransactionalReader: RemoteStreamReader {
     /// The position after the last transaction that has been delivered completely, or 0 until the snapshot has been.
     var position: Int64 { get }
 
+    /// Whether the group has delivered its first snapshot, which a ``SeparateTable`` may lack.
+    var hasSnapshot: Bool { get }
+
     /// A value that identifies the log before ``position``, and that a resumed split has as its `recordTime`.
     var historyMark: Int64? { get }
 
@@ -66,7 +72,7 @@ extension TransactionalReader {
     package var readerCapabilities: ReaderCapabilities {
         ReaderCapabilities(remote: self) {
             ($0.transactions, $0.coverage.knowledge) = (self, .polled)
-            $0.coverage.age = { self.confirmEnds().flatMap { self.position == 0 ? nil : $0 } }
+            $0.coverage.age = { self.confirmEnds().flatMap { self.hasSnapshot ? $0 : nil } }
         }
     }
 }

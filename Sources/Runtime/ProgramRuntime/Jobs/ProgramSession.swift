@@ -173,6 +173,7 @@ package final class ProgramSession: Sendable {
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster, options.batchCluster) = (true, run.cluster, run.batchCluster)
         (options.viewTables, options.viewFeeds) = (views.table, views.feed)
+        options.viewProvider = views.provider
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)
     }

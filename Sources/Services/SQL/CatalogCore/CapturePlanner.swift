@@ -21,13 +21,13 @@ package struct CapturePlanner {
 
     private static let freshnessMinimum: Int64 = 100
 
-    /// The time after which a snapshot that succeeded no longer lengthens the pause.
-    private static let calmMilliseconds: Int64 = 30_000
-
     private let key: ObjectKey
     private let script: Script
     private let readers: [Generation]
-    private let isAwaited: Bool
+
+    /// The IDs of the readers that cannot start before a snapshot.
+    private let awaited: Set<String>
+    private var isAwaited: Bool { !self.awaited.isEmpty }
 
     /// The union of the columns that the readers need, with the options of the newest reader of each table.
     private var wanted: CaptureUse
@@ -41,9 +41,10 @@ package struct CapturePlanner {
             !isStopped || generation.id != view.current?.id || view.pending.map { ids.contains($0.id) } != true
         }
         (self.key, self.script, self.readers) = (.relation(name), script, readers.map(\.generation))
-        self.isAwaited = readers.contains {
-            $0.view.pending?.id == $0.generation.id && catalog.waitsForCapture($0.generation)
-        }
+        self.awaited = Set(
+            readers.filter { $0.view.pending?.id == $0.generation.id && catalog.waitsForCapture($0.generation) }
+                .map(\.generation.id)
+        )
         self.wanted = CaptureUse(name: name, parts: [])
         for var need in self.readers.flatMap({ $0.capture?.parts ?? [] }) {
             if let index = self.wanted.parts.firstIndex(where: { $0.isCompatible(with: need) }) {
@@ -55,21 +56,63 @@ package struct CapturePlanner {
     }
 
     /// Makes the next change to the capture, and returns whether there was one.
+    ///
+    /// `tables` is nil until all nodes can run a capture whose tables take their own snapshots.
     @discardableResult
-    package func apply(to catalog: inout CatalogState, trouble: Trouble?, newID: String, at now: Int64) -> Bool {
+    package func apply(
+        to catalog: inout CatalogState,
+        trouble: Trouble?,
+        tables: TableReport? = nil,
+        newID: String,
+        at now: Int64
+    ) -> Bool {
         let old = catalog[self.key]
+        if let tables { self.record(tables, in: &catalog, at: now) }
+        let known = catalog[self.key]
         let isFailing: Bool = trouble != nil && trouble?.generation == old?.current?.id
-        let own = isFailing ? CapturePlanner(self.key.name, in: catalog, isFailing: true, script: self.script) : self
-        let new = own.wanted.parts.isEmpty ? nil : own.next(after: old, trouble, newID, now, &catalog.nextOID)
-        if new != old { catalog[self.key] = new }
+        let own = CapturePlanner(self.key.name, in: catalog, isFailing: isFailing, script: self.script)
+        var new = own.wanted.parts.isEmpty ? nil : own.next(after: known, trouble, newID, now, &catalog.nextOID)
+        if tables != nil, var pending = new?.pending, pending.id == newID {
+            pending.separateTables(as: .reading, at: now)
+            new?.pending = own.revised(pending)
+            new?.pending?.isRevised = false
+        }
+        if new != known { catalog[self.key] = new }
         return new != old
+    }
+
+    /// Records the states of the tables, and fails the views that were waiting for a snapshot that has failed.
+    private func record(_ report: TableReport, in catalog: inout CatalogState, at now: Int64) {
+        guard let old = catalog[self.key]?.current else { return }
+        var current = old
+        if old.snapshotCause == nil { current.separateTables(as: .ready, at: now) }
+        let failed: [CapturedRows] = current.record(report, at: now)
+        if current.capture?.hasSeparateTables != old.capture?.hasSeparateTables, let use = current.capture {
+            self.describe(use, in: &current)
+            current.isRevised = true
+        }
+        if current != old { catalog[self.key]?.current = current }
+        for (view, reader) in catalog.readers(ofCapture: self.key.name) where view.pending?.id == reader.id {
+            let parts = current.unservedNeeds(of: reader).flatMap { current.parts(serving: $0, of: reader) }
+            guard let part = failed.first(where: parts.contains), let cause = part.copy?.cause else { continue }
+            let message = "cannot take a snapshot of '\(part.table)': \(cause)"
+            catalog.apply(
+                .fail(reader.id, code: "not-ready", message: message),
+                to: view.key,
+                newID: "",
+                at: now,
+                script: self.script
+            )
+        }
     }
 
     /// Gives the capture's current generation the present options of its readers, and starts no snapshot.
     package func revise(in catalog: inout CatalogState) {
-        guard let current = catalog[self.key]?.current, current.snapshotCause == nil, let kept = self.revised(current)
-        else { return }
-        catalog[self.key]?.current = kept
+        guard let current = catalog[self.key]?.current, current.snapshotCause == nil else { return }
+        let isSeparate: Bool = current.capture?.hasSeparateTables == true
+        if let kept = isSeparate ? self.withOptions(current) : self.revised(current) {
+            catalog[self.key]?.current = kept
+        }
     }
 
     private func next(
@@ -87,11 +130,16 @@ package struct CapturePlanner {
         {
             object.current?.snapshotCause = trouble.cause
         }
-        if let current = object.current, current.snapshotCause == nil,
-            !self.readers.contains(where: { $0.rejectedSnapshot == current.id }), let kept = self.revised(current)
-        {
+        if let kept = object.current.flatMap({ self.continued($0, at: now) }) {
             (object.current, object.pending) = (kept, nil)
-        } else if let pending = object.pending, !pending.hasFailed, let kept = self.revised(pending) {
+            return object
+        }
+        if object.current?.snapshotCause == nil,
+            let failed = object.current?.capture?.parts.first(where: { $0.copy?.state == .failed })
+        {
+            object.current?.snapshotCause = failed.copy?.cause
+        }
+        if let pending = object.pending, !pending.hasFailed, let kept = self.revised(pending) {
             object.pending = kept
         } else if self.isAwaited
             || object.pending.map({ !$0.hasFailed }) ?? (object.current?.nextSnapshotAt ?? 0 <= now)
@@ -102,7 +150,7 @@ package struct CapturePlanner {
             let (count, at) = object.current?.snapshots ?? (0, 0)
             pending.snapshots =
                 self.isAwaited
-                ? (0, now) : (object.failure != nil || now - at < Self.calmMilliseconds ? count + 1 : 1, now)
+                ? (0, now) : (object.failure != nil || now - at < Generation.calmMilliseconds ? count + 1 : 1, now)
             pending.isRepair = object.current?.snapshotCause != nil
             object.pending = pending
             object.current?.snapshots = pending.snapshots
@@ -110,11 +158,29 @@ package struct CapturePlanner {
         return object
     }
 
+    /// Returns the current generation as it can continue on its slot, or nil if the database needs a new snapshot.
+    private func continued(_ current: Generation, at now: Int64) -> Generation? {
+        guard current.snapshotCause == nil else { return nil }
+        guard current.capture?.hasSeparateTables == true else {
+            return self.readers.contains { $0.firstAcceptedNumber(of: current) > 0 } ? nil : self.revised(current)
+        }
+        guard !self.readers.contains(where: { $0.firstAcceptedNumber(of: current) == .max }) else { return nil }
+        let planner = TablePlanner(readers: self.readers, awaited: self.awaited, wanted: self.wanted.parts)
+        return planner.planned(current, at: now).flatMap(self.withOptions)
+    }
+
     /// Returns a generation with the readers' present options, or nil if it lacks a column or has a needless table.
     private func revised(_ generation: Generation) -> Generation? {
-        guard var use = generation.capture, use.serves(self.wanted.parts) else { return nil }
+        guard let use = generation.capture, use.serves(self.wanted.parts),
+            use.parts.allSatisfy({ self.wanted.parts.contains(where: $0.serves) })
+        else { return nil }
+        return self.withOptions(generation)
+    }
+
+    private func withOptions(_ generation: Generation) -> Generation? {
+        guard var use = generation.capture else { return nil }
         for (index, part) in use.parts.enumerated() {
-            guard let need = self.wanted.parts.first(where: part.serves) else { return nil }
+            guard let need = self.wanted.parts.first(where: part.isCompatible) else { continue }
             (use.parts[index].options, use.parts[index].secrets) = (need.options, need.secrets)
         }
         var revised = generation
@@ -124,8 +190,9 @@ package struct CapturePlanner {
     }
 
     private func describe(_ use: CaptureUse, in generation: inout Generation) {
-        // A change waits for the checkpoint of the capture, and then for that of the view.
-        let freshness = max((self.readers.map(\.options.freshnessMilliseconds).min() ?? 0) / 2, Self.freshnessMinimum)
+        // In an earlier release, a change waits for the checkpoint of the capture, and then for that of the view.
+        let shortest: Int64 = self.readers.map(\.options.freshnessMilliseconds).min() ?? 0
+        let freshness: Int64 = max(use.hasSeparateTables ? shortest : shortest / 2, Self.freshnessMinimum)
         (generation.capture, generation.options.freshnessMilliseconds) = (use, freshness)
         generation.setScript(self.script(use, freshness))
     }

@@ -14,6 +14,9 @@ package struct CapturedRows: Hashable, Sendable {
     package var options = ""
     package var secrets: [String] = []
 
+    /// The state of these rows in a capture whose tables take their own snapshots, and otherwise nil.
+    package var copy: TableCopy?
+
     package init(table: String, source: String, key: [String], fields: [Field]) {
         (self.table, self.source, self.key, self.fields) = (table.lowercased(), source, key, fields)
     }
@@ -66,6 +69,23 @@ package struct CaptureUse: Hashable, Sendable {
     package func serves(_ needs: [CapturedRows]) -> Bool {
         needs.allSatisfy { need in self.parts.contains { $0.serves(need) } }
     }
+
+    /// Whether the tables take their own snapshots, which those of an earlier release do not.
+    package var hasSeparateTables: Bool { self.parts.first?.copy != nil }
+
+    /// The number by which checkpoints identify each part.
+    package var numbers: [Int] { self.parts.enumerated().map { $1.copy?.number ?? $0 } }
+
+    /// The name of each part in the capture's script, by which checkpoints identify its source.
+    package var aliases: [String] {
+        var names: [String] = []
+        for part in self.parts {
+            var name: String = part.copy?.alias ?? part.table.replacing(".", with: "_")
+            while names.contains(name) { name += "_" }
+            names.append(name)
+        }
+        return names
+    }
 }
 
 extension StoredObject {
@@ -79,9 +99,20 @@ extension Generation {
     package static let exclusionNote = "excluded"
 
     /// The generation of the capture that must be replaced before this one starts, because a rebuild was requested.
-    package var rejectedSnapshot: String? {
+    private var rejectedSnapshot: String? {
         get { self.notes["rejected-snapshot"] }
         set { self.notes["rejected-snapshot"] = newValue }
+    }
+
+    /// Makes this generation of a view wait for new snapshots of its tables.
+    package mutating func reject(_ capture: Generation?) {
+        self.rejectedSnapshot = capture?.id
+        self.notes["rejected-tables"] = capture?.nextTableNumber.map { String($0) }
+    }
+
+    /// Returns the lowest number of a capture's parts that this generation of a view may read.
+    func firstAcceptedNumber(of capture: Generation) -> Int {
+        capture.id == self.rejectedSnapshot ? self.notes["rejected-tables"].flatMap { Int($0) } ?? .max : 0
     }
 }
 
@@ -95,9 +126,13 @@ extension CatalogState {
 
     /// Returns whether a pending generation of a view needs a snapshot that its capture does not have yet.
     package func waitsForCapture(_ generation: Generation) -> Bool {
-        guard let use = generation.capture else { return false }
-        guard let current = self[.relation(use.name)]?.current else { return true }
-        return current.capture?.serves(use.parts) != true || current.id == generation.rejectedSnapshot
+        !self.awaitedTables(of: generation).isEmpty
+    }
+
+    /// Returns the tables whose snapshots a generation of a view is waiting for.
+    package func awaitedTables(of generation: Generation) -> [CapturedRows] {
+        guard let use = generation.capture else { return [] }
+        return self[.relation(use.name)]?.current?.unservedNeeds(of: generation) ?? use.parts
     }
 
     /// Returns the generations that read from a capture, from the oldest to the newest.

@@ -73,7 +73,7 @@ package struct CatalogState: Sendable {
     package func secret(named name: String) -> String? { self.secrets[name] }
 
     /// Returns the keys together with all keys that can be reached from them.
-    static func closure(of keys: [ObjectKey], _ next: (ObjectKey) -> [ObjectKey]) -> Set<ObjectKey> {
+    package static func closure(of keys: [ObjectKey], _ next: (ObjectKey) -> [ObjectKey]) -> Set<ObjectKey> {
         var (found, pending) = (Set<ObjectKey>(), keys)
         while let key = pending.popLast() {
             if found.insert(key).inserted { pending += next(key) }

@@ -73,6 +73,9 @@ extension StoredObject {
         {
             warnings.append(HealthWarning(.stale, .warning, "it is applying a new snapshot of the database"))
         }
+        if generation.exclusion == nil, let catalog {
+            warnings += catalog.tableWarnings(of: generation, checkpoint, now: now)
+        }
         if generation.isOutdated, self.replacement == nil {
             let cause = self.failure.map { ": \($0.message)" } ?? ""
             let text =
@@ -89,6 +92,28 @@ extension StoredObject {
             warnings.append(HealthWarning(.input, .problem, "the view was rebuilt from incomplete input: \(loss)"))
         }
         return warnings
+    }
+}
+
+extension CatalogState {
+    /// Returns a warning for each table of a view that is being copied again after a failure.
+    fileprivate func tableWarnings(
+        of reader: Generation,
+        _ checkpoint: (any ViewCheckpointFacts)?,
+        now: Int64
+    ) -> [HealthWarning] {
+        self.troubledCopies(of: reader).compactMap { table, copy in
+            guard copy.state != .ready else {
+                let isApplied: Bool = checkpoint?.changedAt ?? .max >= copy.startedAt
+                return isApplied ? nil : HealthWarning(.stale, .warning, "it is applying a new snapshot of '\(table)'")
+            }
+            let action: String =
+                copy.state == .failed
+                ? "will take a new snapshot of '\(table)' in \(max(copy.retryAt - now, 0) / 1_000 + 1) s"
+                : "is taking a new snapshot of '\(table)'"
+            let text = "Weir \(action), because the capture cannot follow that table: \(copy.cause ?? "")"
+            return HealthWarning(.restarting, .problem, text)
+        }
     }
 }
 

@@ -141,7 +141,7 @@ extension CapturedRows {
         JSONValue([
             "table": .string(self.table), "source": .string(self.source), "key": .array(self.key.map(JSONValue.string)),
             "columns": .array(self.fields.map(\.json)), "options": .string(self.options),
-            "secrets": .array(self.secrets.map(JSONValue.string)),
+            "secrets": .array(self.secrets.map(JSONValue.string)), "copy": self.copy?.json,
         ])
     }
 
@@ -151,6 +151,28 @@ extension CapturedRows {
         }
         self.init(table: table, source: source, key: json.list("key").compactMap(\.stringValue), fields: fields)
         (self.options, self.secrets) = (json.string("options") ?? "", json.list("secrets").compactMap(\.stringValue))
+        guard let copy = json[member: "copy"] else { return }
+        self.copy = TableCopy(json: copy)
+        if self.copy == nil { return nil }
+    }
+}
+
+extension TableCopy {
+    fileprivate var json: JSONValue {
+        JSONValue([
+            "number": .count(self.number), "alias": .string(self.alias), "state": .string(self.state.rawValue),
+            "startedAt": .integer(self.startedAt), "changedAt": .integer(self.changedAt),
+            "cause": self.cause.map(JSONValue.string), "failures": .count(self.failureCount),
+        ])
+    }
+
+    fileprivate init?(json: JSONValue) {
+        // The range leaves room for arithmetic.
+        func amount(_ name: String) -> Int { min(max(json.integer(name) ?? 0, 0), 1 << 60) }
+        guard let alias = json.string("alias"), let state = json.string("state").flatMap(State.init) else { return nil }
+        self.init(number: amount("number"), alias: alias, state, at: Int64(amount("startedAt")))
+        (self.changedAt, self.failureCount) = (Int64(amount("changedAt")), amount("failures"))
+        self.cause = json.string("cause")
     }
 }
 

@@ -32,7 +32,7 @@ package struct ViewReconciler {
         case discard(String)
         case refresh(String, attemptedAt: Int64)
         /// Creates, revises, replaces or drops a capture, according to the needs of its readers at that moment.
-        case capture(CapturePlanner.Trouble?)
+        case capture(CapturePlanner.Trouble?, TableReport?)
     }
 
     /// The catalog, which must have been read after ``jobs``, or a new job would appear to belong to no view.
@@ -46,6 +46,9 @@ package struct ViewReconciler {
 
     /// The trouble of each capture that has any, by its name.
     package var troubles: [String: CapturePlanner.Trouble] = [:]
+
+    /// The states of each capture's tables by its name, or nil until all nodes can separate them.
+    package var tables: [String: TableReport]?
 
     /// The number of slots that views may occupy, or nil while it is unknown.
     package var slotCount: Int?
@@ -109,8 +112,9 @@ package struct ViewReconciler {
         for name in self.catalog.captureNames {
             var future = self.catalog
             let planner = CapturePlanner(name, in: future, script: self.script)
-            guard planner.apply(to: &future, trouble: self.troubles[name], newID: "", at: now) else { continue }
-            steps.append(.change(.relation(name), .capture(self.troubles[name])))
+            let (trouble, tables) = (self.troubles[name], self.tables.map { $0[name] ?? TableReport() })
+            guard planner.apply(to: &future, trouble: trouble, tables: tables, newID: "", at: now) else { continue }
+            steps.append(.change(.relation(name), .capture(trouble, tables)))
         }
         return steps + self.refreshes(of: views, jobs, at: now)
     }
@@ -192,14 +196,16 @@ extension CatalogState {
         at now: Int64,
         script: @escaping CapturePlanner.Script
     ) {
-        if case .capture(let trouble) = change {
-            CapturePlanner(key.name, in: self, script: script).apply(to: &self, trouble: trouble, newID: newID, at: now)
+        if case .capture(let trouble, let tables) = change {
+            CapturePlanner(key.name, in: self, script: script)
+                .apply(to: &self, trouble: trouble, tables: tables, newID: newID, at: now)
         }
         guard let view = self[key] else { return }
         switch change {
         case .capture: break
-        case .promote(let id, let input):
+        case .promote(let id, var input):
             guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
+            input.version = nil
             let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
             if text.utf8.count <= Note.bytesLimit { self.annotate(id, of: key, Note.input, text) }
         case .discard(let id): _ = self.discard(id, of: key, failure: nil)

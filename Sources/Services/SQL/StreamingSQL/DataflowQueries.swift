@@ -101,6 +101,8 @@ package struct DataflowQueries: Sendable {
         } catch {
             throw JobDefinitionError(problems: [places.diagnostic(error)])
         }
+        let feeds: [any ViewFeed] = planner.viewInputs.sorted { $0.key < $1.key }.compactMap(\.value.source.feed)
+        feeds.first?.inputs.begin(feeds, tables: [], freshness: nil, allowsSkew: false)
         // The engine divides its half of the memory equally among all stateful stages, including external ones.
         // Subtract the part that goes to its built-in stages.
         let stateful = stream.dataflow?.stages.filter { $0.operatorID != nil } ?? []

@@ -36,7 +36,6 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     private var view: ViewStage? { self.views.first }
     var clock = BarrierClock()
     var aggregateShapes: [String: AggregateShape] = [:]
-    let captured = BarrierValue<ViewFeedState>()
     let rowErrors = RowErrors()
 
     /// The conversions between a dataflow's records and rows, keyed by stage index.
@@ -235,7 +234,6 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 // A job may resume with another filter, whereas a view is then rebuilt.
                 where: self.view == nil ? nil : self.lowered.leadingCondition(after: index),
                 isInView: self.view != nil,
-                agreeing: self.captured,
                 failures: failures,
                 context,
                 spillDirectory: directory
@@ -247,8 +245,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     /// Returns the function by which a stage advances to the same time or transaction as the others of its kind.
     private func agreement(of stage: StreamQuery.Stage) -> ((Int64) -> Void)? {
         if case .lifespan = stage.operation { return self.clock.microseconds.reach }
-        guard self.viewInput(of: stage)?.source.part != nil else { return nil }
-        return self.captured.reach
+        return self.viewInput(of: stage)?.source.feed?.inputs.reach
     }
 
     private func viewInput(of stage: StreamQuery.Stage) -> (source: ViewSource, fields: [Field])? {

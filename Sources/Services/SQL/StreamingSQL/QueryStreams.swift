@@ -151,6 +151,12 @@ struct PlannedStreamQuery: PlannedStream {
         let lookups = try StreamLookups(self.lowered.query, resources) { plan, limit throws(QueryError) in
             try self.draft.rows(of: plan, resources, limitBytes: limit)
         }
+        self.inputs?.begin(
+            self.feeds,
+            tables: self.capturedParts,
+            freshness: self.draft.view?.freshness,
+            allowsSkew: self.draft.view.map { !$0.rules.contains(.sharesVersions) } ?? self.draft.allowsSkew
+        )
         let external = QueryExtension(
             lowered: self.lowered,
             outputs: self.outputs,
@@ -196,6 +202,21 @@ struct PlannedStreamQuery: PlannedStream {
         self.lowered.query.sources.indices.filter {
             !self.lowered.tables[$0].streaming.isView
                 && self.lowered.stages(after: $0).contains(where: \.operation.usesEventTime)
+        }
+    }
+
+    private var feeds: [any ViewFeed] { self.lowered.tables.compactMap { ($0.ownSource as? ViewSource)?.feed } }
+    var inputs: (any StreamInputs)? { self.feeds.first?.inputs }
+
+    var tableNumbers: [Int] {
+        guard let numbers = self.draft.view?.tableNumbers, !numbers.isEmpty else { return [] }
+        // The planner does not keep the sources in the order of the queries.
+        let queries = Array(zip(self.draft.outputs.map(\.plan.tables), numbers))
+        return self.lowered.tables.map { table in
+            guard let query = queries.first(where: { $0.0.contains { $0 === table } }) else {
+                preconditionFailure("each source of a capture belongs to one of its queries")
+            }
+            return query.1
         }
     }
 

@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import Environment
 internal import Platform
 internal import Synchronization
@@ -8,7 +9,14 @@ final class ChangeChannel: Sendable {
 
     struct State {
         var queue: Queue
+        var members: LogMembers
+
+        /// The channel of the tables that are joining, until the readers have taken all of its pages.
+        var join: ChangeChannel?
         var released = LogPosition.beforeSnapshot
+
+        /// The position of the snapshot, if this run has taken it.
+        var snapshotPosition: Int64?
 
         /// Whether a checkpoint may need the slot.
         var isNeeded: Bool
@@ -19,12 +27,17 @@ final class ChangeChannel: Sendable {
         var failure: PostgresError?
         var isClosed = false
         var hasEnded = false
+
+        func position(of member: Int) -> Int64 {
+            self.members.standings[member] == .following ? self.queue.position : LogPosition.beforeSnapshot
+        }
     }
 
     /// The time that a closed reader waits for the removal of a slot that is no longer needed.
     private static let closingMilliseconds: Int64 = 5_000
 
     let state: Mutex<State>
+    private let capture: SlotCapture
 
     /// The signal to the thread that the queue has space or is closed.
     let wakeup = Wakeup()
@@ -33,8 +46,16 @@ final class ChangeChannel: Sendable {
     static var now: Int64 { SystemMonotonicClock().nanoseconds / 1_000_000 }
 
     /// Starts the thread that reads the slot.
-    init(_ capture: SlotCapture, queue: Queue, scratchDirectory: String, wake: @escaping @Sendable () -> Void) {
-        self.state = Mutex(State(queue: queue, isNeeded: queue.position != LogPosition.beforeSnapshot))
+    init(
+        _ capture: SlotCapture,
+        members: LogMembers,
+        queue: Queue,
+        scratchDirectory: String,
+        wake: @escaping @Sendable () -> Void
+    ) {
+        let isNeeded: Bool = queue.position != LogPosition.beforeSnapshot
+        self.state = Mutex(State(queue: queue, members: members, isNeeded: isNeeded))
+        self.capture = capture
         do {
             try DetachedThread.start(name: "weir-changes") {
                 ChangeReceiver(capture, self, scratchDirectory: scratchDirectory, wake: wake).run()
@@ -48,32 +69,27 @@ final class ChangeChannel: Sendable {
 
     var isClosed: Bool { self.state.withLock { $0.isClosed } }
 
+    /// Gives the admitted tables their positions, if the readers have taken everything before those.
+    func completeJoin() {
+        let reached: [Int] = self.state.withLock { state in
+            guard let join = state.join, state.members.joining.isEmpty, join.state.withLock({ $0.queue.isEmpty })
+            else { return [] }
+            let reached: [Int] = state.members.advance(to: state.queue.position)
+            if !reached.isEmpty { state.join = nil }
+            return reached
+        }
+        for member in reached { self.capture.members[member].source.separateTable?.noteChange() }
+    }
+
+    /// Ends the reading without waiting for the thread, and keeps the pages that have been received.
+    func stop() {
+        self.state.withLock { $0.isClosed = true }
+        self.wakeup.signal()
+    }
+
     func close() {
         guard self.state.withLock({ !exchange(&$0.isClosed, with: true) && !$0.hasEnded }) else { return }
         self.wakeup.signal()
         self.ended.wait(milliseconds: Self.closingMilliseconds)
-    }
-}
-
-/// The tables that a job reads through one slot.
-struct SlotCapture: Sendable {
-    let members: [(source: ChangeSource, bookmark: TableBookmark)]
-
-    var server: PostgresServer { self.members[0].source.server }
-    var slot: TableBookmark.Slot { self.members[0].bookmark.slot }
-    var tables: [UInt32] { self.members.map(\.bookmark.oid) }
-
-    /// The publication that the program names, which Weir neither changes nor drops.
-    var namedPublication: String? { self.members.lazy.compactMap(\.source.publication).first }
-    var publication: String { self.namedPublication ?? self.ownPublication }
-    var ownPublication: String { TableBookmark.Slot.publication(of: self.slot.name) }
-
-    /// Returns the current definitions of the tables, after checking that the job can continue with them.
-    func open(_ connection: PostgresConnection) throws(PostgresError) -> [CapturedTable] {
-        try self.members.map { source, bookmark throws(PostgresError) in
-            let table = try CapturedTable(named: source.table, connection)
-            try table.check(against: bookmark, source.schema)
-            return table
-        }
     }
 }

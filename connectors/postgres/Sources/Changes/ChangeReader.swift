@@ -35,15 +35,20 @@ final class ChangeGroup {
         let splits = self.splits.compactMap(\.self)
         guard splits.count == self.sources.count else { return }
         for indexes in Dictionary(grouping: splits.indices, by: { splits[$0].bookmark.slot }).values {
-            let capture = SlotCapture(members: indexes.map { (self.sources[$0], splits[$0].bookmark) })
+            let capture = SlotCapture(indexes.map { (self.sources[$0], splits[$0].bookmark) })
             // The positions can differ only by a part of the log that has no changes of these tables.
             let position = indexes.map { splits[$0].position }.max() ?? LogPosition.beforeSnapshot
             // An earlier version replaces only the marks of the tables that change, which makes the others outdated.
-            let marks = indexes.compactMap { splits[$0].mark }
-            let isMarked = marks.count == indexes.count && position != LogPosition.beforeSnapshot
+            let resumed: [Int] = indexes.filter { !capture.isSeparable || splits[$0].position > 0 }
+            let marks = resumed.compactMap { splits[$0].mark }
+            let isMarked = marks.count == resumed.count && position != LogPosition.beforeSnapshot
             let mark = isMarked ? marks.max { $0.position < $1.position } : nil
             let channel = ChangeChannel(
                 capture,
+                members: LogMembers(
+                    positions: indexes.map { capture.isSeparable ? splits[$0].position : position },
+                    failed: Set(capture.members.filter { $0.source.separateTable?.failure != nil }.map(\.index))
+                ),
                 queue: .init(memberCount: indexes.count, position: position, mark: mark),
                 scratchDirectory: self.scratchDirectory,
                 wake: self.wake
@@ -96,12 +101,8 @@ final class ChangeReader: TransactionalReader {
                 "read the changes of the PostgreSQL database \(self.group.sources[self.index].server)"
             )
         }
-        let (taken, isComplete, position) = channel.state.withLock {
-            ($0.queue.take(for: member), $0.queue.allowsBarrier, $0.queue.position)
-        }
-        guard let (page, file) = taken else { return }
-        self.group.current = isComplete ? nil : channel
-        if isComplete { channel.wakeup.signal() }
+        guard let (page, file) = self.take(member, from: channel) else { return }
+        let position: Int64 = channel.state.withLock { $0.queue.position }
         do throws(PostgresError) {
             let buffer = try Self.content(of: page, in: file)
             self.delivered = (buffer, page.layout)
@@ -112,6 +113,22 @@ final class ChangeReader: TransactionalReader {
         } catch {
             throw error.connectorError(self.action)
         }
+    }
+
+    private func take(_ member: Int, from channel: ChangeChannel) -> (page: ChangePage, file: (any DiskFile)?)? {
+        let (join, standing) = channel.state.withLock { ($0.join, $0.members.standings[member]) }
+        defer { if join != nil { channel.completeJoin() } }
+        // A table without a position is not shown to anyone, so a barrier may divide its transactions.
+        if standing != .following, let join, !join.state.withLock({ $0.queue.isEmpty }) {
+            defer { join.wakeup.signal() }
+            if let taken = join.state.withLock({ $0.queue.take(for: member) }) { return taken }
+            if standing != .lost { return nil }
+        }
+        let (taken, isComplete) = channel.state.withLock { ($0.queue.take(for: member), $0.queue.allowsBarrier) }
+        guard taken != nil else { return nil }
+        self.group.current = isComplete ? nil : channel
+        if isComplete { channel.wakeup.signal() }
+        return taken
     }
 
     private static func content(of page: ChangePage, in file: (any DiskFile)?) throws(PostgresError) -> Buffer {
@@ -139,12 +156,13 @@ final class ChangeReader: TransactionalReader {
     }
 
     var allowsBarrier: Bool { self.group.current == nil }
-    var position: Int64 { self.withState { state, _ in state.queue.position } ?? LogPosition.beforeSnapshot }
+    var position: Int64 { self.withState { $0.position(of: $1) } ?? LogPosition.beforeSnapshot }
+    var hasSnapshot: Bool { self.withState { state, _ in state.queue.position != LogPosition.beforeSnapshot } ?? false }
     var warning: String? { self.withState { state, _ in state.warning } }
 
     var historyMark: Int64? {
-        self.withState { state, _ in
-            let position = state.queue.position
+        self.withState { state, member in
+            let position = state.position(of: member)
             return position == LogPosition.beforeSnapshot ? nil : state.queue.mark.stored(before: position)
         }
     }
@@ -160,7 +178,7 @@ final class ChangeReader: TransactionalReader {
 
     /// Adds the number of received changes to the position, because the server does not count those in its log.
     func endPosition(of split: Int) -> Int64? {
-        self.withState { state, member in state.queue.position + Int64(state.queue.pendingCounts[member]) }
+        self.withState { state, member in state.position(of: member) + Int64(state.queue.pendingCounts[member]) }
     }
 
     func advance(of split: Int) -> SplitAdvance {

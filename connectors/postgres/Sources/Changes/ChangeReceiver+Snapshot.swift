@@ -34,10 +34,15 @@ extension ChangeReceiver {
               AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)
             """
         guard try connection.value(rewritten) == nil else { throw .concurrentChange }
-        for (member, table) in tables.enumerated() { try self.copy(table, for: member, time: time, connection) }
+        for (member, table) in zip(self.capture.members, tables) {
+            try PostgresError.concerning(member.index) { () throws(PostgresError) in
+                try self.copy(table, for: member, time: time, connection)
+            }
+        }
         connection.whileWaiting = self.waiting()
         try connection.execute("COMMIT")
         if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
+        self.channel.state.withLock { $0.snapshotPosition = start }
         self.publish(through: start, mark: CommitMark(position: start))
     }
 
@@ -65,7 +70,7 @@ extension ChangeReceiver {
     private func createPublication(_ connection: PostgresConnection) throws(PostgresError) {
         let (name, tables) = (self.capture.publication, try self.capture.open(connection))
         var statements = connection.creation(ofPublication: name, for: tables)
-        if self.capture.namedPublication == nil {
+        if self.capture.namedPublication == nil, !self.capture.isJoining {
             // Another job may be dropping the same leftovers.
             try? connection.dropUnusedPublications(of: self.capture.slot.name)
             if try connection.ownsPublication(name, where: "NOT pubupdate") {
@@ -73,20 +78,25 @@ extension ChangeReceiver {
             }
             statements += "; COMMENT ON PUBLICATION \(Quoted.name(name)) IS '\(PostgresConnection.publicationComment)'"
         }
-        if try !connection.hasPublication(name) { try connection.execute(statements) }
-        try connection.checkPublication(name, for: tables)
+        if !self.capture.isJoining, try !connection.hasPublication(name) { try connection.execute(statements) }
+        for (member, table) in zip(self.capture.members, tables)
+        where self.capture.isSeparable && self.capture.namedPublication == nil {
+            try PostgresError.concerning(member.index) { () throws(PostgresError) in
+                try connection.publish(table, in: name)
+            }
+        }
+        try self.capture.checkPublication(for: tables, connection)
     }
 
     private func copy(
         _ table: CapturedTable,
-        for member: Int,
+        for member: SlotCapture.Member,
         time: Int64,
         _ connection: PostgresConnection
     ) throws(PostgresError) {
-        var builder = PageBuilder(
-            member: member,
-            layout: try table.layout(for: self.capture.members[member].source.schema)
-        )
+        var builder = PageBuilder(member: member.index, layout: try table.layout(for: member.source.schema))
+        if self.capture.isSeparable { try builder.append(.truncate, [], time: time) }
+        if let page = builder.take() { try self.store(page) }
         let columns = Quoted.names(builder.layout.columns.map(\.name))
         try connection.execute("COPY (SELECT \(columns) FROM \(table.relation.quoted)) TO STDOUT")
         var hasEnded = false
@@ -124,7 +134,7 @@ extension ChangeReceiver {
     /// Removes what this run has created, unless a checkpoint may need it or another run is using it.
     func removeUnneededSlot() throws(PostgresError) {
         let slot = self.capture.slot
-        guard slot.isTemporary || !self.channel.state.withLock({ $0.isNeeded }) else { return }
+        guard !self.capture.isJoining, slot.isTemporary || !self.channel.state.withLock({ $0.isNeeded }) else { return }
         let connection = try PostgresConnection.forCatalog(of: self.capture.server)
         let sessions =
             "SELECT 1 FROM pg_stat_activity WHERE application_name = \(Quoted.literal(self.capture.ownPublication))"

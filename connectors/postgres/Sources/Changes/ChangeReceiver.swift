@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import Platform
@@ -14,12 +15,17 @@ final class ChangeReceiver {
     /// The delays between attempts to connect, which continue until the job is stopped.
     private static let retryMilliseconds: ClosedRange<Int64> = 100...2_000
 
-    let capture: SlotCapture
+    /// All tables of the slot, and those that the present connection reads.
+    let all: SlotCapture
+    private(set) var capture: SlotCapture
     let channel: ChangeChannel
-    private let scratchDirectory: String
-    private let wake: @Sendable () -> Void
+    let scratchDirectory: String
+    let wake: @Sendable () -> Void
     private(set) var batch = ChangeChannel.Queue.Batch()
     private var fileBytes: Int64 = 0
+
+    /// The tables to which the publication was last reduced.
+    var publishedTables: Set<UInt32>?
 
     /// The position at which this run created the lasting slot, if it did.
     var createdAt: Int64?
@@ -33,7 +39,7 @@ final class ChangeReceiver {
         scratchDirectory: String,
         wake: @escaping @Sendable () -> Void
     ) {
-        self.capture = capture
+        (self.all, self.capture) = (capture, capture)
         self.channel = channel
         self.scratchDirectory = scratchDirectory
         self.wake = wake
@@ -45,8 +51,13 @@ final class ChangeReceiver {
         var (failure, delay): (PostgresError?, Int64) = (nil, Self.retryMilliseconds.lowerBound)
         while failure == nil, !self.channel.isClosed {
             let start = self.position
+            self.capture = self.all.selecting(self.members.followed)
             do { try self.receive() } catch {
-                if !error.isTransient {
+                if self.capture.isJoining {
+                    failure = error
+                } else if !error.isTransient, let member = error.member, self.giveUp(member, after: error) {
+                    self.awaitDeparture()
+                } else if !error.isTransient {
                     failure = self.protectingWrites(after: error)
                 } else if self.capture.slot.isTemporary, self.position != LogPosition.beforeSnapshot {
                     failure = PostgresError(
@@ -64,6 +75,7 @@ final class ChangeReceiver {
             (self.batch, self.fileBytes) = (.init(), 0)
         }
         self.channel.state.withLock { $0.failure = failure }
+        self.channel.state.withLock { $0.join }?.stop()
         self.wake()
         while !self.channel.isClosed { self.channel.wakeup.wait() }
         // If the server is unavailable, `weir postgres slots` removes what is left.
@@ -73,20 +85,11 @@ final class ChangeReceiver {
     /// Stops publishing if a migration has made the publication block the application, and returns the error to report.
     private func protectingWrites(after error: PostgresError) -> PostgresError {
         guard !self.channel.isClosed else { return error }
-        if let name = self.capture.namedPublication {
-            // A named publication may have other subscribers, so only its owner can decide to change it.
-            guard let table = try? self.connect().blockedTable(among: self.capture.tables, inPublication: name) else {
-                return error
-            }
-            return error.adding(
-                "the server refuses the application's updates of \(table) while the publication \(name) has it",
-                help: "give the table a key again, unpublish it, or run ALTER TABLE \(table) REPLICA IDENTITY FULL"
-            )
-        }
+        guard self.capture.namedPublication == nil else { return self.explaining(error, of: self.all.tables) }
         guard
             let table = try? self.connect().disableIfBlocking(
                 publication: self.capture.ownPublication,
-                of: self.capture.tables
+                of: self.all.tables
             )
         else {
             return error
@@ -94,6 +97,17 @@ final class ChangeReceiver {
         let action = "Weir has disabled its publication, so that the application can still write to \(table)"
         return error.fault == .needsSnapshot
             ? error.adding(action) : PostgresError(needingSnapshot: "\(error); \(action)")
+    }
+
+    /// Adds the advice for a table that a named publication blocks, which only the publication's owner may change.
+    func explaining(_ error: PostgresError, of tables: [UInt32]) -> PostgresError {
+        guard let name = self.capture.namedPublication,
+            let table = try? self.connect().blockedTable(among: tables, inPublication: name)
+        else { return error }
+        return error.adding(
+            "the server refuses the application's updates of \(table) while the publication \(name) has it",
+            help: "give the table a key again, unpublish it, or run ALTER TABLE \(table) REPLICA IDENTITY FULL"
+        )
     }
 
     private func receive() throws(PostgresError) {
@@ -120,7 +134,7 @@ final class ChangeReceiver {
     /// Throws if the address of a table leads to another database than the one that has the slot.
     private func checkAddresses(_ connection: PostgresConnection) throws(PostgresError) {
         var checked: Set = [self.capture.server.description]
-        for (source, _) in self.capture.members where checked.insert(source.server.description).inserted {
+        for source in self.capture.members.map(\.source) where checked.insert(source.server.description).inserted {
             let other = try PostgresConnection(source.server, whileWaiting: self.waiting())
             guard try other.databaseIdentity() != connection.databaseIdentity() else { continue }
             throw PostgresError(
@@ -186,9 +200,11 @@ final class ChangeReceiver {
         var batch = exchange(&self.batch, with: .init())
         (batch.end, batch.mark, self.fileBytes) = (end, mark, 0)
         self.channel.state.withLock { state in
-            state.queue.add(batch)
+            // The job's own slot continues from the position at which a joining channel was closed.
+            if !state.isClosed { state.queue.add(batch) }
             state.isReceiving = false
         }
+        self.channel.completeJoin()
         if !batch.pages.isEmpty { self.wake() }
     }
 }

@@ -14,12 +14,17 @@ struct ChangeSource: TransactionalSource, CapableSource {
 
     /// The fields that a query reads, or nil for FluentAI records.
     let schema: RowSchema?
-    private let monitor = SlotMonitor()
+    let monitor = SlotMonitor()
+    private let separation = Separation()
     let probe = ProbeRequest()
 
     /// A request to read the end of the log before the next regular probe.
     final class ProbeRequest: Sendable {
         let isPending = Atomic(false)
+    }
+
+    private final class Separation: Sendable {
+        let table = Mutex<(any SeparateTable)?>(nil)
     }
 
     init(_ call: ConnectorSettings, server: PostgresServer, schema: RowSchema?) {
@@ -59,105 +64,13 @@ struct ChangeSource: TransactionalSource, CapableSource {
         self.monitor.compare(with: fingerprint, reporting: report)
     }
 
+    var separateTable: (any SeparateTable)? { self.separation.table.withLock { $0 } }
+
+    func separate(as table: any SeparateTable) { self.separation.table.withLock { $0 = table } }
+
     func discoverLaterSplits() -> [StreamSplit] {
         self.monitor.refresh()
         return []
-    }
-
-    func discoverSplits(
-        of members: [any TransactionalSource],
-        known: [[StreamSplit]],
-        owner: String?
-    ) throws(ConnectorError) -> [StreamSplit] {
-        let sources = members.compactMap { $0 as? ChangeSource }
-        var restored: [StreamSplit?] = []
-        for (source, splits) in zip(sources, known) {
-            // The unnamed members of a union all receive the same splits.
-            let own = splits.filter { TableBookmark($0.name)?.table == source.table }.sorted {
-                (TableBookmark($0.name)?.slot.number ?? 0) < (TableBookmark($1.name)?.slot.number ?? 0)
-            }
-            restored.append(own.first { !restored.contains($0) } ?? own.first)
-        }
-        // A job that resumes needs no connection here, so that it waits for an unavailable server like a running one.
-        var splits = restored.compactMap(\.self)
-        if let added = restored.firstIndex(of: nil) {
-            guard splits.isEmpty, !known.joined().contains(where: { TableBookmark($0.name) != nil }) else {
-                throw PostgresError(needingSnapshot: "the table was not part of the job's snapshot")
-                    .connectorError("read \(sources[added].summary)")
-            }
-            splits = try Self.bookmarks(of: sources, owner: owner).map {
-                StreamSplit(name: $0.name, position: LogPosition.beforeSnapshot)
-            }
-        }
-        let tables = zip(sources, splits.compactMap { TableBookmark($0.name) }).map { (source: $0, bookmark: $1) }
-        let unread = splits.filter { $0.position == LogPosition.beforeSnapshot }.compactMap {
-            TableBookmark($0.name)?.slot
-        }
-        do { try self.monitor.watch(tables, unread: unread) } catch {
-            throw error.connectorError("resume from the checkpoint")
-        }
-        return splits
-    }
-
-    /// Assigns one slot to the tables of each database, after checking everything that a new job needs.
-    private static func bookmarks(of sources: [ChangeSource], owner: String?) throws(ConnectorError) -> [TableBookmark]
-    {
-        var databases: [[String]] = []
-        var bookmarks: [Int: TableBookmark] = [:]
-        var current = sources[0]
-        do throws(PostgresError) {
-            for source in sources {
-                current = source
-                let connection = try PostgresConnection.forCatalog(of: source.server)
-                try databases.append([connection.requireReplication(on: source.server)] + connection.databaseIdentity())
-            }
-            for first in sources.indices where bookmarks[first] == nil {
-                current = sources[first]
-                let indexes = sources.indices.filter { databases[$0] == databases[first] }
-                let members = indexes.map { sources[$0] }
-                let name = owner.map { members.compactMap(\.slot).first ?? self.slotName(of: $0, number: first) }
-                let slot = TableBookmark.Slot(
-                    name: name ?? self.temporarySlotName(),
-                    system: databases[first][0],
-                    number: first
-                )
-                bookmarks.merge(zip(indexes, try self.bookmarks(of: members, sharing: slot))) { $1 }
-            }
-        } catch {
-            throw error.connectorError("read the changes of the PostgreSQL database \(current.server)")
-        }
-        return sources.indices.compactMap { bookmarks[$0] }
-    }
-
-    private static func bookmarks(
-        of members: [ChangeSource],
-        sharing slot: TableBookmark.Slot
-    ) throws(PostgresError) -> [TableBookmark] {
-        let publications = Set(members.compactMap(\.publication))
-        guard Set(members.compactMap(\.slot)).count <= 1, publications.count <= 1 else {
-            throw PostgresError(
-                "its tables name different slots or publications, but they must share one of each to see whole transactions",
-                help: "use the same names for all of them, or omit these options"
-            )
-        }
-        let connection = try PostgresConnection.forCatalog(of: members[0].server)
-        let tables = try members.map { member throws(PostgresError) in
-            let table = try CapturedTable(named: member.table, connection)
-            try connection.requireSnapshot(of: table.relation, table.layout(for: member.schema))
-            return table
-        }
-        try connection.requireSeparate(tables)
-        try connection.requirePublication(publications.first, for: tables)
-        try connection.requireCapacity(for: slot)
-        return try zip(members, tables).map { member, table throws(PostgresError) in
-            TableBookmark(
-                table: member.table,
-                slot: slot,
-                oid: table.relation.oid,
-                categories: table.categories,
-                columnDigests: try table.columnDigests(for: member.schema)
-            )
-        }
     }
 
     func canShareLog(with others: [any TransactionalSource]) throws(ConnectorError) -> Bool {
@@ -176,12 +89,6 @@ struct ChangeSource: TransactionalSource, CapableSource {
         } catch {
             throw error.connectorError("read \(self.summary)")
         }
-    }
-
-    /// Returns a valid name that ends with the unique end of `owner`.
-    private static func slotName(of owner: String, number: Int) -> String {
-        let valid = owner.lowercased().suffix(48).map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" }
-        return "\(TableBookmark.Slot.prefix)job_\(String(valid))" + (number == 0 ? "" : "_\(number)")
     }
 
     func release(owner: String) throws(ConnectorError) {
@@ -237,17 +144,5 @@ struct ChangeSource: TransactionalSource, CapableSource {
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         throw self.onlyForStreams
-    }
-}
-
-extension PostgresConnection {
-    /// Throws if one table is a partition of another, under whose name alone the server would publish its changes.
-    fileprivate func requireSeparate(_ tables: [CapturedTable]) throws(PostgresError) {
-        for parent in tables.map(\.relation) where parent.kind == "p" {
-            let parts = try self.rows(CapturedTable.tree(of: [parent.oid]), width: 1)
-            guard let part = tables.map(\.relation).first(where: { $0 != parent && parts.contains(["\($0.oid)"]) })
-            else { continue }
-            throw PostgresError("\(part) is a partition of \(parent)", help: "read only \(parent), and filter its rows")
-        }
     }
 }

@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 internal import Glibc
 internal import Platform
 internal import Synchronization
@@ -41,7 +42,7 @@ struct ChangeStream {
     private var tables: [CapturedTable] = []
 
     /// Values that change with the definitions of the tables, and with their entries in the publication.
-    private var versions: (tables: String, entries: String)?
+    private var versions: (tables: String, entries: Set<Substring>)?
     private var published: (position: Int64, time: Int64)
     private var progress: (position: Int64, time: Int64) = (0, ChangeChannel.now)
     private var probedAt: Int64 = 0
@@ -58,7 +59,7 @@ struct ChangeStream {
         self.connection = connection
         self.catalog = try receiver.connect()
         self.published = (receiver.position, 0)
-        self.assembler = ChangeAssembler(tables: receiver.capture.tables, position: receiver.position)
+        self.assembler = ChangeAssembler(tables: [], position: receiver.position)
     }
 
     /// Reads changes until the connection fails or must be replaced, or until the job stops.
@@ -70,13 +71,13 @@ struct ChangeStream {
                 ($0.isClosed, $0.queue.isFull, $0.released)
             }
             // No run can resume from a temporary slot, so it does not need to retain anything.
-            var confirmed = self.capture.slot.isTemporary ? self.published.position : released
+            var confirmed = self.capture.confirmsAtOnce ? self.published.position : released
             // A confirmation would discard the evidence that the server has another history.
             if self.assembler.history != nil { confirmed = LogPosition.beforeSnapshot }
             if let status = self.feedback.tick(now: now, received: self.assembler.received, released: confirmed) {
                 try self.send(status)
             }
-            guard !isClosed else { return }
+            guard !isClosed, try !self.admitsTables() else { return }
             if self.advanceAt == nil, self.assembler.history == nil {
                 // Each connection decodes the retained log again, which should take at most a tenth of the time.
                 self.advanceAt = now + max(Self.advanceInterval, 10 * (now - self.startedAt))
@@ -98,6 +99,21 @@ struct ChangeStream {
         }
     }
 
+    /// Attends to the tables that join or leave, and returns true after closing the connection for new ones.
+    ///
+    /// A new connection has no cached decision that those tables are not published.
+    private func admitsTables() throws(PostgresError) -> Bool {
+        guard self.capture.isSeparable else { return false }
+        try self.receiver.checkMembers()
+        let isBetween: Bool =
+            !self.assembler.isInTransaction && self.assembler.history == nil
+            && self.published.position == self.assembler.position
+        guard self.receiver.superviseJoin(at: isBetween ? self.published.position : nil) else { return false }
+        self.connection.close()
+        self.receiver.awaitDeparture()
+        return true
+    }
+
     private mutating func start() throws(PostgresError) {
         let slot = try self.checkSlot()
         try self.probe()
@@ -115,6 +131,12 @@ struct ChangeStream {
         _ = try self.checkSlot()
         self.isReplicating = true
         self.receiver.warn(nil)
+        try self.unpublishOthers()
+    }
+
+    /// Changes the publication only while the connection has the slot, which excludes an earlier run of the job.
+    private func unpublishOthers() throws(PostgresError) {
+        if self.capture.isSeparable, !self.capture.isJoining { try self.receiver.unpublishOthers(self.catalog) }
     }
 
     private mutating func checkSlot() throws(PostgresError) -> SlotState {
@@ -124,7 +146,13 @@ struct ChangeStream {
         let slot = try SlotState.check(found, named: name, resumingAt: position, endOfLog: end)
         let mark = self.receiver.channel.state.withLock { $0.queue.receivedMark }
         let history = HistoryCheck(mark, confirmed: slot.confirmed, end: position)
-        self.assembler = ChangeAssembler(tables: self.capture.tables, position: position, history: history)
+        let (members, all) = (self.receiver.members, self.receiver.all.members)
+        self.assembler = ChangeAssembler(
+            tables: all.map { members.start(of: $0.index) == nil ? 0 : $0.bookmark.oid },
+            starts: all.map { members.start(of: $0.index) ?? 0 },
+            position: position,
+            history: history
+        )
         self.feedback.confirmed = slot.confirmed
         return slot
     }
@@ -197,10 +225,10 @@ struct ChangeStream {
             do {
                 let (table, schema) = (self.tables[index], member.source.schema)
                 let layout = try table.layout(for: schema, after: relation, types: types, since: member.bookmark)
-                self.assembler.define(index, as: layout)
+                self.assembler.define(member.index, as: layout)
             } catch {
                 // The definition may apply only to a transaction that the job has already read.
-                self.assembler.refuse(index, with: error)
+                self.assembler.refuse(member.index, with: error)
             }
         }
     }
@@ -220,32 +248,41 @@ struct ChangeStream {
                 UNION ALL SELECT xmin FROM pg_inherits WHERE inhparent = \(tables)
                 UNION ALL SELECT xmin FROM pg_publication_namespace
                 UNION ALL SELECT xmin FROM pg_publication WHERE pubname = \(publication)) versions),
-              (SELECT sum(r.oid::bigint) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
+              (SELECT string_agg(prrelid || ':' || r.oid, ',') FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
                 WHERE pubname = \(publication) AND prrelid = \(tables)),
               current_setting('synchronous_standby_names'), current_setting('synchronized_standby_slots', true)
             """
         self.probedAt = ChangeChannel.now
         let row = try self.catalog.row(query, width: 5)
-        try self.feedback.noteStandbyNames(row[3], isTemporary: self.capture.slot.isTemporary)
-        if row[1] != self.versions?.tables || row[2] != self.versions?.entries {
-            self.tables = try self.capture.open(self.catalog)
-            do { try self.catalog.checkPublication(self.capture.publication, for: self.tables) } catch {
-                throw error.code.isEmpty ? PostgresError(needingSnapshot: error.message) : error
-            }
-            guard row[2] == self.versions?.entries ?? row[2] else {
-                throw PostgresError(
-                    needingSnapshot:
-                        "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing"
-                )
-            }
-            self.versions = (row[1], row[2])
+        try self.feedback.noteStandbyNames(row[3], isTemporary: self.capture.confirmsAtOnce)
+        let entries = Set(row[2].split(separator: ","))
+        if row[1] != self.versions?.tables || entries != self.versions?.entries {
+            try self.checkTables(changedEntries: entries.symmetricDifference(self.versions?.entries ?? entries))
+            self.versions = (row[1], entries)
         }
         self.receiver.channel.state.withLock {
             $0.queue.noteEndOfLog(LogPosition.parse(row[0]) ?? 0, at: self.probedAt)
         }
         // Before replication has started, the warning may be that of an outage.
         guard self.isReplicating else { return }
+        try self.unpublishOthers()
         try self.reportStandbys(mayWait: !row[4].isEmpty && self.assembler.received < LogPosition.parse(row[0]) ?? 0)
+    }
+
+    private mutating func checkTables(changedEntries: Set<Substring>) throws(PostgresError) {
+        self.tables = try self.capture.open(self.catalog)
+        do { try self.capture.checkPublication(for: self.tables, self.catalog) } catch {
+            var gap = PostgresError(needingSnapshot: error.message)
+            gap.member = error.member
+            throw error.code.isEmpty ? gap : error
+        }
+        for member in self.capture.members
+        where changedEntries.contains(where: { $0.hasPrefix("\(member.bookmark.oid):") }) {
+            throw PostgresError(
+                needingSnapshot:
+                    "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing"
+            ).concerning(member.index)
+        }
     }
 
     /// Warns while the server withholds changes because a standby has not received them.

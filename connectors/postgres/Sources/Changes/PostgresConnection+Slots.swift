@@ -102,7 +102,10 @@ extension PostgresConnection {
                 help: "choose another name with the option slot"
             )
         }
-        let needed = slot.isTemporary || existing != nil ? 1 : 2
+        try self.requireFreeSlots(slot.isTemporary || existing != nil ? 1 : 2)
+    }
+
+    func requireFreeSlots(_ needed: Int) throws(PostgresError) {
         let counts = try self.row(
             "SELECT count(*), current_setting('max_replication_slots') FROM pg_replication_slots",
             width: 2

@@ -11,6 +11,12 @@ final class SlotMonitor: Sendable {
         let columns: [String]?
         var fingerprint: CatalogFingerprint
         var gap: PostgresError?
+
+        /// Whether the table's snapshot is still to be taken, and will therefore contain all earlier changes.
+        let isUnread: Bool
+
+        /// The readers that a missed change stops, or none if it concerns the whole job.
+        let readers: [any SeparateTable]
     }
 
     private struct Database {
@@ -55,32 +61,34 @@ final class SlotMonitor: Sendable {
     private static func prefix(of table: TableBookmark) -> String { "\(table.slot.number)/\(table.oid)/" }
 
     /// Starts to watch the tables, and throws if changes have been lost since the restored checkpoint.
-    ///
-    /// `unread` holds the slots whose snapshots are still to be taken, and will therefore contain all earlier changes.
-    func watch(
-        _ members: [(source: ChangeSource, bookmark: TableBookmark)],
-        unread: [TableBookmark.Slot]
-    ) throws(PostgresError) {
+    func watch(_ members: [(source: ChangeSource, bookmark: TableBookmark, isUnread: Bool)]) throws(PostgresError) {
         let restored = self.comparison.withLock { $0.restored }
-        let found = Dictionary(grouping: members, by: \.bookmark.slot).map { slot, members -> Database in
-            let tables = Dictionary(grouping: members, by: \.bookmark.oid).values.map { readers -> WatchedTable in
+        let bySlot = Dictionary(grouping: members.filter { $0.bookmark.isOpened }, by: \.bookmark.slot)
+        let found = bySlot.map { slot, members -> Database in
+            let byTable = Dictionary(grouping: members, by: \.bookmark.oid)
+            let tables = byTable.values.map { readers -> WatchedTable in
                 let (bookmark, schemas) = (readers[0].bookmark, readers.compactMap(\.source.schema))
+                let isUnread: Bool =
+                    readers[0].source.separateTable == nil
+                    ? members.contains(where: \.isUnread) : readers.allSatisfy(\.isUnread)
                 return WatchedTable(
                     bookmark: bookmark,
                     columns: schemas.count == readers.count ? schemas.flatMap(\.fields).map(\.name) : nil,
-                    fingerprint: CatalogFingerprint(
-                        unread.contains(slot) ? [:] : restored,
-                        prefix: Self.prefix(of: bookmark)
-                    )
+                    fingerprint: CatalogFingerprint(isUnread ? [:] : restored, prefix: Self.prefix(of: bookmark)),
+                    isUnread: isUnread,
+                    readers: byTable.count > 1 ? readers.compactMap(\.source.separateTable) : []
                 )
             }
-            let capture = SlotCapture(members: members)
+            let capture = SlotCapture(members.map { ($0.source, $0.bookmark) })
             return Database(server: capture.server, slot: slot, publication: capture.publication, tables: tables)
         }
         self.databases.withLock { $0 = found.sorted { $0.slot.number < $1.slot.number } }
         self.refresh()
-        if let gap = self.databases.withLock({ $0.flatMap(\.tables).compactMap(\.gap).first }) { throw gap }
-        for database in found where unread.contains(database.slot) && !database.slot.isTemporary {
+        if let gap = self.databases.withLock({ $0.flatMap(\.tables) }).filter(\.readers.isEmpty).compactMap(\.gap).first
+        {
+            throw gap
+        }
+        for database in found where database.tables.allSatisfy(\.isUnread) && !database.slot.isTemporary {
             guard database.publication == TableBookmark.Slot.publication(of: database.slot.name) else { continue }
             let warning =
                 "while the job is stopped, its publication \(database.publication) makes the server refuse updates of a "
@@ -123,11 +131,12 @@ final class SlotMonitor: Sendable {
         var (database, warnings, changes) = (known, [String](), [String]())
         database.retainedBytes = slot.flatMap { Int64($0[0]) }
         for (index, table) in known.tables.enumerated() where table.gap == nil {
-            let now = try connection.fingerprint(
+            var now = try connection.fingerprint(
                 of: table.bookmark.oid,
                 columns: table.columns,
                 publication: known.publication
             )
+            if !table.readers.isEmpty { now.awaitPublication(after: table.fingerprint, isUnread: table.isUnread) }
             let interruption = now.interruptedPublication(since: table.fingerprint).map {
                 "the publication \($0) was altered, so changes of \(table.bookmark.table) may be missing"
             }
@@ -136,21 +145,21 @@ final class SlotMonitor: Sendable {
             let replacement = (isUnchecked ? now.replacedColumn(since: table.fingerprint) : nil).map {
                 "the column \($0) of \(table.bookmark.table) has been replaced by another column"
             }
-            if let message = interruption ?? replacement {
-                // The old fingerprint is kept, so that no later checkpoint can be resumed either.
-                let gap = PostgresError(needingSnapshot: message)
-                database.tables[index].gap = gap
-                changes.append(gap.description)
-                continue
-            }
-            database.tables[index].fingerprint = now
-            changes += now.changes(
+            let unsent: [String] = now.changes(
                 since: table.fingerprint,
                 of: table.bookmark.table,
                 isForRecords: table.columns == nil
-            ).map {
-                "\($0), for which PostgreSQL sends no changes of rows; if the results must reflect it, \(SnapshotAdvice.text)"
+            ).map { "\($0), for which PostgreSQL sends no changes of rows" }
+            if let message = interruption ?? replacement ?? (table.readers.isEmpty ? nil : unsent.first) {
+                // The old fingerprint is kept, so that no later checkpoint can be resumed either.
+                let gap = PostgresError(needingSnapshot: message)
+                database.tables[index].gap = gap
+                for reader in table.readers { reader.fail(because: message) }
+                if table.readers.isEmpty { changes.append(gap.description) }
+                continue
             }
+            database.tables[index].fingerprint = now
+            changes += unsent.map { "\($0); if the results must reflect it, \(SnapshotAdvice.text)" }
         }
         if known.retainedBytes == nil, slot?[1] == "-1", !known.slot.isTemporary {
             warnings.append(

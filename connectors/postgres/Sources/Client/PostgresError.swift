@@ -14,6 +14,9 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
     var context = ""
     private(set) var fault = JobFault.other
 
+    /// The index of the table among those of a slot, if the error concerns only that table.
+    var member: Int?
+
     init(_ message: String, help: String = "", code: String = "") {
         self.message = message
         self.help = help
@@ -30,6 +33,17 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
     func adding(_ consequence: String, help: String = "") -> PostgresError {
         var error = PostgresError("\(self); \(consequence)", help: help)
         error.fault = self.fault
+        return error
+    }
+
+    /// Calls `body`, and ascribes its error to one table of a slot.
+    static func concerning<Value>(_ member: Int, _ body: () throws(Self) -> Value) throws(Self) -> Value {
+        do { return try body() } catch { throw error.concerning(member) }
+    }
+
+    func concerning(_ member: Int) -> PostgresError {
+        var error = self
+        error.member = member
         return error
     }
 

@@ -33,6 +33,8 @@ final class WorkerViews: Sendable {
         }
     }
 
+    func provider() throws(QueryError) -> any ViewProvider { try self.connect() }
+
     func table(of view: StoredObject) throws(QueryError) -> any Table { try self.connect().readOnce(view) }
 
     func feed(of view: StoredObject) throws(QueryError) -> any ViewFeed {

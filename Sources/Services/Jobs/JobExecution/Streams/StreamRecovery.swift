@@ -171,6 +171,7 @@ struct StreamRecovery {
         stored.operatorsWithGaps = manifest.operatorsWithGaps
         var program = StateComparison.Side(stream.name, stream.signatures, parallelism: stream.parallelism)
         program.fingerprints = job.fingerprints
+        program.hasSeparateTables = job.options.view?.tableNumbers.isEmpty == false
         if !stored.channelIDs.isEmpty {
             program.channelIDs = Set((0..<stream.stageCount).map { stream.channelsID(before: $0) })
         }

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
-internal import JobsCore
+package import JobsCore
 internal import Locks
 internal import Platform
 internal import Storage
@@ -41,6 +41,15 @@ package struct ViewStreamOptions: Sendable {
 
     /// A reason why the rows may be wrong for as long as the view keeps its plan.
     package var lastingWarning: String?
+
+    /// Returns the number of versions of other views that have been passed to the stream.
+    package var versionCount: @Sendable () -> Int64 = { 0 }
+
+    /// Returns the version of the views that a checkpoint has read, if it has read any in this run.
+    package var inputVersion: @Sendable (_ checkpoint: Int64) -> SourceVersion? = { _ in nil }
+
+    /// The number of each source's table, if the stream is a capture whose tables join and fail separately.
+    package var tableNumbers: [Int] = []
 
     /// Whether the freshness is below the default, so that a quick reaction matters more than the cost of idling.
     var isUrgent: Bool { self.freshness < 500 }
@@ -110,6 +119,7 @@ extension StreamRunner {
         }
         let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
         var activity = blockCount + self.job.warnings.current.changeCount + options.alarmCount()
+        activity += self.separateTables.changeCount
         let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.current.changeCount > 0
         let eventTime = self.job.counters.coverage.eventTime
         // Event time can also advance without input, and the rows that it releases then reach another stage.
@@ -124,6 +134,7 @@ extension StreamRunner {
         let coveredAt = time.map { $0 - self.job.started.milliseconds - 1 }
         let token = options.requests.state.withLock { $0.token }
         let (now, wasResting) = (self.job.now, self.view?.schedule.isResting)
+        self.view?.schedule.observe(versionCount: options.versionCount())
         self.view?.schedule.observe(
             coveredAt: coveredAt,
             activity: activity,
@@ -149,7 +160,12 @@ extension StreamRunner {
         input.token = progress.token
         if self.view?.schedule.hasStartedChanges == true { input.changedAt = wall }
         if let change = self.job.warnings.current.missedChange { input.noteDoubt(change) }
-        for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
+        if let options = self.job.options.view {
+            input.advanceVersion(to: options.inputVersion(manifest.number), at: wall, freshness: options.freshness)
+        }
+        input.unreadTables = self.separateTables.unread(in: manifest.splits)
+        for part in self.job.endpoints.sources.parts
+        where part.source is any StreamSource && self.job.options.view?.tableNumbers.isEmpty == true {
             let prefix = part.name + ":"
             let count = manifest.splits.count { $0.position > 0 && $0.name.hasPrefix(prefix) }
             input.noteSplitCount(count, of: part.name, at: wall)

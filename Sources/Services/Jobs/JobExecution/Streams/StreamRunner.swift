@@ -59,6 +59,7 @@ struct StreamRunner {
     var endNumber: Int64?
     var deliveries: StreamDeliveries
     let transactionalGroups: [[Int]]
+    let separateTables: SeparateTables
     var view: (schedule: ViewSchedule, input: ViewInput)?
 
     /// The interval between ticks.
@@ -87,6 +88,7 @@ struct StreamRunner {
         if job.options.view != nil { configuration.interval = nil }
         // An unaligned checkpoint would publish the results of a part of a source transaction.
         self.transactionalGroups = job.endpoints.sources.transactionalGroups
+        self.separateTables = SeparateTables(of: job)
         if !self.transactionalGroups.isEmpty || job.options.readsViews { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
             configuration: configuration,

@@ -22,6 +22,9 @@ package struct StateComparison {
         /// The windows that have gained an aggregate, and may still have nulls in its place.
         package var operatorsWithGaps: Set<String> = []
 
+        /// Whether operators are added and removed together with tables that take their own snapshots.
+        package var hasSeparateTables = false
+
         package init(_ job: String, _ signatures: StateSignatures, parallelism: Int) {
             (self.job, self.signatures, self.parallelism) = (job, signatures, parallelism)
         }
@@ -169,6 +172,7 @@ package struct StateComparison {
 
     /// A warning if a query has state that the checkpoint lacks.
     private var addedOperators: String? {
+        guard !self.program.hasSeparateTables else { return nil }
         let added = self.program.operators.keys.filter { self.stored.operators[$0] == nil }.sorted()
         // A checkpoint with operators but no fingerprints may come from a version that did not list sink stages as
         // operators.
@@ -205,7 +209,9 @@ package struct StateComparison {
 
     /// Returns a reason if an operator would start empty after the snapshot of a database, which is read only once.
     private func snapshotMismatch(advice: String) -> String? {
-        let empty = self.program.operators.filter { self.usable[$0.key] != $0.value }.keys.sorted()
+        let empty = self.program.operators.filter { self.usable[$0.key] != $0.value }.keys.sorted().filter {
+            !self.program.hasSeparateTables || self.stored.operators[$0] != nil
+        }
         guard !empty.isEmpty else { return nil }
         let list =
             StateChanges.text(from: self.usable, to: self.program.operators)
@@ -216,7 +222,8 @@ package struct StateComparison {
     }
 
     private var operatorMismatch: String? {
-        guard !self.allowsDrop, let list = StateChanges.text(from: self.usable, to: self.program.operators)
+        guard !self.allowsDrop, !self.program.hasSeparateTables,
+            let list = StateChanges.text(from: self.usable, to: self.program.operators)
         else { return nil }
         let isOld: Bool = self.lost.contains {
             self.program.signatures.aggregates[$0] != nil && self.stored.signatures.aggregates[$0] == nil

@@ -6,6 +6,7 @@ package struct ViewInput: Hashable, Sendable {
     private static let doubtLengthLimit = 400
     private static let countPrefix = "(view)splits:"
     private static let forgottenPrefix = "(view)forgotten:"
+    private static let unreadPrefix = "(view)unread:"
 
     /// The number of earlier split counts that are kept for each source.
     private static let historyLimit = 16
@@ -19,11 +20,15 @@ package struct ViewInput: Hashable, Sendable {
     /// The first change to the input that the job could not follow, and because of which its rows may be wrong.
     package private(set) var doubt: String?
 
+    /// The version of the rows, or nil for a batch view and for a checkpoint of an earlier release.
+    package var version: SourceVersion?
+
     /// The start positions and the split counts, and any entries of a later release.
     private var history: [String: Int64]
 
     package init(entries: [String: Int64]) {
-        var history = entries.filter { $0.key.hasPrefix(Self.prefix) }
+        var history = entries.filter { $0.key.hasPrefix(Self.prefix) && !$0.key.hasPrefix(SourceVersion.prefix) }
+        self.version = SourceVersion(entries: entries)
         self.coveredAt = history.removeValue(forKey: Self.prefix + "covered")
         self.storedToken = history.removeValue(forKey: Self.prefix + "token")
         if let name = history.keys.filter({ $0.hasPrefix(Self.doubtPrefix) }).min() {
@@ -35,7 +40,7 @@ package struct ViewInput: Hashable, Sendable {
 
     /// The stored form.
     package var entries: [String: Int64] {
-        var entries = self.history
+        var entries = self.history.merging(self.version?.entries ?? [:]) { $1 }
         entries[Self.prefix + "covered"] = self.coveredAt
         entries[Self.prefix + "token"] = self.storedToken
         if let doubt { entries[Self.doubtPrefix + doubt] = 1 }
@@ -52,6 +57,41 @@ package struct ViewInput: Hashable, Sendable {
     package var changedAt: Int64? {
         get { self.history[Self.prefix + "changed"] }
         set { self.history[Self.prefix + "changed"] = newValue }
+    }
+
+    /// The numbers of a capture's tables whose rows are not those of the checkpoint's transaction.
+    ///
+    /// The value is the cause of the table's failure, or empty while its snapshot is being read.
+    package var unreadTables: [Int: String] {
+        get {
+            var tables: [Int: String] = [:]
+            for name in self.history.keys where name.hasPrefix(Self.unreadPrefix) {
+                let text: Substring = name.dropFirst(Self.unreadPrefix.count)
+                let digits: Substring = text.prefix { $0 != ":" }
+                if let number = Int(digits) { tables[number] = String(text.dropFirst(digits.count + 1)) }
+            }
+            return tables
+        }
+        set {
+            self.history = self.history.filter { !$0.key.hasPrefix(Self.unreadPrefix) }
+            for (number, cause) in newValue {
+                self.history["\(Self.unreadPrefix)\(number):\(cause.prefix(Self.doubtLengthLimit))"] = 1
+            }
+        }
+    }
+
+    /// Gives a new checkpoint its version.
+    ///
+    /// `inputs` is that of the views that it has read, or nil if it has read none since it was restored.
+    package mutating func advanceVersion(to inputs: SourceVersion?, at wall: Int64, freshness: Int64) {
+        let earliest: Int64 = (self.version?.time ?? 0) + 1
+        var next: SourceVersion = inputs ?? self.version ?? SourceVersion(time: 0, until: 0)
+        // Rows that change without their inputs, such as those of a topic, start a version of their own.
+        if inputs == nil || self.version.map(next.hasSameInput) == true {
+            (next.time, next.until) = (wall, wall + freshness)
+        }
+        next.time = max(next.time, earliest)
+        self.version = next
     }
 
     package mutating func noteDoubt(_ change: String) {

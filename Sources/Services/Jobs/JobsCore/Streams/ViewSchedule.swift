@@ -12,6 +12,9 @@ package struct ViewSchedule: Sendable {
 
         /// The newest request to catch up that is satisfied.
         package var token: Int64 = 0
+
+        /// The number of versions of other views that have been passed to the stream.
+        package var versionCount: Int64 = 0
     }
 
     /// The event time of the sources on whose watermarks the view's rows depend.
@@ -109,6 +112,9 @@ package struct ViewSchedule: Sendable {
         self.isResting = self.isIdle && now - self.startedAt >= Self.restDelay
     }
 
+    /// Records that the stream has received a version of its inputs, which has already waited for its turn.
+    package mutating func observe(versionCount: Int64) { self.current.versionCount = versionCount }
+
     /// Returns whether the watermark has reached the target with which the wait started, or the wait has timed out.
     private mutating func hasReached(_ target: Int64, _ time: EventTime, _ now: Int64) -> Bool {
         let awaited = self.awaitedWatermark ?? (target: target, until: now + self.watermarkTimeout)
@@ -156,6 +162,9 @@ package struct ViewSchedule: Sendable {
         }
         let isAwaited = self.current.token > self.committed.token || !self.isReady
         let isUnchanged = self.current.activity == self.committed.activity
+        if self.current.versionCount != self.started.versionCount, self.current.activity != self.started.activity {
+            return true
+        }
         // A checkpoint without evidence from the sources would make the view seem current during an outage.
         guard isAwaited || !isUnchanged || now - self.confirmedAt < Self.evidenceLimit else { return false }
         let interval = isAwaited ? Self.retryInterval : isUnchanged ? self.idleInterval : self.freshness

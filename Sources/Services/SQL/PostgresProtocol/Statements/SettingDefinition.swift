@@ -36,6 +36,7 @@ struct SettingDefinition: Sendable {
 
     private static let unreported = [
         Self("dialect", "postgres", .engine), Self("disabled_optimisations", "", .engine),
+        Self("allow_skew", "off", .engine),
         Self("allow_stale", "off", .engine), Self("dry_run", "off", .engine), Self("later_definitions", "", .engine),
         Self("mode", "auto", .engine), Self("recursion_limit", "\(SQLLimits.iterations)", .engine),
         Self("search_path", "\"$user\", public", .engine), Self("state_ttl", "0", .engine),
@@ -117,7 +118,7 @@ struct SettingDefinition: Sendable {
             if text == "read committed" || text == "read uncommitted" { return self.standard }
             if text == "repeatable read" { return text }
             if text == "serializable" {
-                throw self.unsupported(value, "use REPEATABLE READ, and keep values that must agree in one view")
+                throw self.unsupported(value, "use REPEATABLE READ")
             }
         case .choice(let others):
             let word = Self.flag(text) == true ? "on" : text

@@ -42,6 +42,9 @@ package struct QueryOptions: Sendable {
     /// A function that loads the rows of a materialized view for a job, or nil if the job cannot read such views.
     package var viewTables: (@Sendable (StoredObject) throws(QueryError) -> any Table)?
 
+    /// Returns the service that has supplied those rows.
+    package var viewProvider: (@Sendable () throws(QueryError) -> any ViewProvider)?
+
     /// A function that follows a materialized view for a stream, or nil if streams cannot run with such views.
     package var viewFeeds: (@Sendable (StoredObject) throws(QueryError) -> any ViewFeed)?
 

@@ -84,7 +84,15 @@ final class StatementBinder: StatementComponent {
             }
             return try self.session.time.apply { () throws(QueryError) in try context.bind(statement) }
         }
-        guard let server = self.session.server else { return try attempt() }
+        func settled(_ bound: BoundStatement) throws(QueryError) -> BoundStatement {
+            guard try self.resolver.settleViews() else { return bound }
+            if let server = self.session.server, let state = self.resolver.scope?.catalog {
+                self.resolver.use(state, of: server)
+            }
+            context.record.results = []
+            return try attempt()
+        }
+        guard let server = self.session.server else { return try settled(attempt()) }
         if case .explain(let inner, _) = statement.kind, let command = self.session.storedCommand(inner) {
             throw QueryError("unsupported", "cannot explain \(command.tag)", help: "explain its query", at: inner.range)
         }
@@ -99,6 +107,7 @@ final class StatementBinder: StatementComponent {
             context.record.results = []
             bound = try attempt()
         }
+        bound = try settled(bound)
         try self.checkTemporaryLimits(bound, bytes: statement.source.count)
         var reference = bound.target?.reference
         if case .createTable(let table, _) = bound { reference = table.external }

@@ -24,6 +24,9 @@ final class StatementResolver: StatementComponent, TableResolver {
     let progress = StatementProgress()
     private(set) var scope: StoredScope?
     private var viewTables: [ObjectKey: any Table] = [:]
+
+    /// The views that have been bound at their newest versions, and have not been compared with each other yet.
+    private var unsettled: [(view: StoredObject, table: any Table)] = []
     private var followedViews: [ObjectKey: StreamInputTable] = [:]
     private var askedSchemas: Set<TableReference> = []
 
@@ -56,7 +59,10 @@ final class StatementResolver: StatementComponent, TableResolver {
     /// Returns a materialized view as a job reads it, which is as a stream unless the job is a batch.
     private func table(ofView view: StoredObject) throws(QueryError) -> (any Table)? {
         guard self.draft.settings.mode != .batch, self.text.view?.rules.contains(.followsViews) != false else {
-            if self.viewTables[view.key] == nil { self.viewTables[view.key] = try self.options.viewTables?(view) }
+            if self.viewTables[view.key] == nil, let table = try self.options.viewTables?(view) {
+                self.viewTables[view.key] = table
+                self.unsettled.append((view, table))
+            }
             return self.viewTables[view.key]
         }
         if self.followedViews[view.key] == nil {
@@ -97,23 +103,48 @@ final class StatementResolver: StatementComponent, TableResolver {
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
         let described = self.session.statements.snapshots
-        scope.viewTable = { [session = self.session, unowned scope] view throws(QueryError) in
+        self.unsettled = []
+        scope.viewTable = { [session = self.session, unowned scope, unowned self] view throws(QueryError) in
             if let table = scope.tables[view.key.name] ?? session.statements.heldViews?[view.key.name] { return table }
             // A definition needs only the columns.
             if scope.isDefining { return MemoryTable(view.name, view.definition.fields, []) }
+            if let settled = self.viewTables[view.key] { return settled }
+            let known: (any Table)? = described.first { $0.summary == view.name }
+            if let known, session.statements.heldViews == nil { return known }
+            let applied: StoredObject = session.settings.applied(to: view)
             let table =
-                if let known = described.first(where: { $0.summary == view.name }) { known } else {
-                    try server.views.table(of: session.settings.applied(to: view), cancellation: cancellation) {
-                        observer.log(.warning, $0)
-                    }
+                if let known { known } else {
+                    try server.views.table(of: applied, cancellation: cancellation) { observer.log(.warning, $0) }
                 }
-            session.statements.heldViews?[view.key.name] = table
+            self.unsettled.append((applied, table))
             return table
         }
         self.scope = scope
         self.session.catalog.environment.schemas = state.schemas + [StoredScope.systemSchema]
         return scope
     }
+
+    /// Chooses a common version of the views that have just been bound, and returns whether they must be bound again.
+    func settleViews() throws(QueryError) -> Bool {
+        let read = exchange(&self.unsettled, with: [])
+        guard !read.isEmpty else { return false }
+        let provider = if let server = self.session.server { server.views } else { try self.options.viewProvider?() }
+        guard let views = provider else { return false }
+        var reads: ViewReads = exchange(&self.session.statements.viewReads, with: ViewReads())
+        defer { self.session.statements.viewReads = reads }
+        reads.allowsSkew = self.session.settings.allowsSkew || self.session.settings.allowsStale
+        let tables = try views.commonVersion(of: read, &reads, cancellation: self.cancellation) {
+            self.session.observer.log(.warning, $0)
+        }
+        for (entry, table) in zip(read, tables) {
+            self.viewTables[entry.view.key] = table
+            reads.held?[entry.view.key.name] = table
+        }
+        return zip(read, tables).contains { $0.table !== $1 }
+    }
+
+    /// Lets the next statement of a connection read newer snapshots.
+    func releaseViews() { if self.session.server != nil { self.viewTables = [:] } }
 
     private func checkAccess(to reference: TableReference) throws(QueryError) {
         if self.scope == nil, let server = self.session.server { self.use(try server.store.cached(), of: server) }

@@ -54,6 +54,7 @@ final class StatementRun: StatementComponent {
     func execute(_ statements: [Statement], combinesWrites: Bool) throws(QueryError) {
         for statement in statements {
             guard !self.cancellation.isCancelled else { throw .cancelled }
+            self.resolver.releaseViews()
             guard let statement = try LocalDefinitions(resolver: self.resolver).runnable(statement) else { continue }
             let writes = self.writesFiles(statement)
             if try self.ledger.skipIfFinished(statement, writes: writes, after: self.deferred, self.runDeferred) {

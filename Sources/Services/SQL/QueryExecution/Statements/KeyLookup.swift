@@ -21,6 +21,9 @@ final class KeyLookup {
     /// The ``QuerySession/planVersion`` for which the plan is valid.
     let version: QuerySession.PlanVersion
     let current: @Sendable () throws(QueryError) -> (any KeyedTable)?
+
+    /// The name of the view in lower case.
+    let view: String
     private let bytes: [UInt8]
     private var key: [(source: Source, field: Field)] = []
     private var literalRanges: [Range<Int>] = []
@@ -38,6 +41,7 @@ final class KeyLookup {
             query.conditions.allSatisfy({ $0.kind == .compare(.equal) })
         else { return nil }
         (self.version, self.current, self.bytes) = (version, table.current, bytes)
+        self.view = table.summary.lowercased()
         self.columns = Array(table.fields.indices)
         for (values, column) in zip(query.keys, table.keyColumns) {
             guard let range = values[0].range, range.upperBound <= bytes.count,

@@ -2,6 +2,8 @@ package import Columns
 internal import ConnectorKit
 internal import Expressions
 internal import FluentSyntax
+internal import Environment
+internal import Platform
 internal import QueryPlan
 package import SQLBinder
 internal import SQLSyntax
@@ -31,8 +33,8 @@ struct StatementCache {
     /// An immediate execution reads them, so that the replacement of a view cannot change its columns in between.
     var snapshots: [any Table] = []
 
-    /// The rows of each view that the transaction has read, by OID, or nil unless its reads must be repeatable.
-    var heldViews: [String: any Table]?
+    var viewReads = ViewReads()
+    var heldViews: [String: any Table]? { self.viewReads.held }
 }
 
 /// The interface for clients that describe a statement, run it with parameters, and read its rows as columns.
@@ -102,7 +104,8 @@ extension QuerySession {
     /// Starts or ends a transaction in which every statement sees the same snapshot of each view.
     package func holdSnapshots(_ holds: Bool) {
         guard holds != (self.statements.heldViews != nil) else { return }
-        (self.statements.heldViews, self.statements.latest) = (holds ? [:] : nil, nil)
+        (self.statements.viewReads.held, self.statements.viewReads.reserved) = (holds ? [:] : nil, [])
+        self.statements.latest = nil
     }
 
     private func cachedLookup(_ text: QueryText, _ types: [SQLType?]) throws(QueryError) -> PreparedStatement? {
@@ -136,6 +139,7 @@ extension QuerySession {
             try plan.version == self.planVersion(),
             let rows = try plan.rows(parameters: values, literals: literals)
         {
+            self.statements.viewReads.marks[plan.view] = SystemMonotonicClock().now
             return StatementResult(statement.fields ?? [], trimming: statement.trimmedColumns, batches: [rows])
         }
         var ticket = AdmissionTicket(admission: admission)

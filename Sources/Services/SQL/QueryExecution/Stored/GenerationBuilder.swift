@@ -93,7 +93,10 @@ struct GenerationBuilder: StatementComponent {
         let views = self.scope.tables.keys.compactMap { self.scope.catalog[.relation($0)] }
         let follows =
             self.draft.isEndless || self.draft.inputs.isEmpty || views.contains { $0.current?.isStreaming == true }
-        let streamed: ViewJob.Rules = follows && !views.isEmpty ? .followsViews : []
+        var streamed: ViewJob.Rules = follows && !views.isEmpty ? .followsViews : []
+        if !streamed.isEmpty, self.origins(capture: nil).areRelated, try self.supportsNewestRules() {
+            streamed.insert(.sharesVersions)
+        }
         if self.mentionsClock, let timed = try self.timedCandidate(with: streamed.union(.followsClock)) { return timed }
         do { return try self.candidate(with: streamed) } catch {
             guard !streamed.isEmpty, !self.draft.isEndless, error.cause == .query else { throw error }
@@ -105,10 +108,25 @@ struct GenerationBuilder: StatementComponent {
         }
     }
 
+    private func supportsNewestRules() throws(QueryError) -> Bool {
+        if self.session.options.offline != nil { return true }
+        return try self.session.server?.views.supportsNamedLookups() == true
+    }
+
+    /// Examines the inputs of the view, if it reads its own tables from the given capture.
+    private func origins(capture own: String?) -> InputOrigins {
+        let (catalog, isOffline) = (self.scope.catalog, self.session.options.offline != nil)
+        return InputOrigins(of: self.view.definition.dependencies.map(\.key), in: catalog) { reader in
+            // A check without a server chooses no captures.
+            isOffline ? "" : reader.map { ($0.replacement ?? $0.current)?.capture?.name } ?? own
+        } database: { table in
+            try? catalog.reference(of: table).flatMap(self.streamFormats.transactionLog)
+        }
+    }
+
     /// Returns a generation that updates some comparisons with the current time, if there is one.
     private func timedCandidate(with rules: ViewJob.Rules) throws(QueryError) -> Candidate? {
-        let supportsFlags: Bool =
-            self.session.options.offline != nil ? true : try self.session.server?.views.supportsNamedLookups() == true
+        let supportsFlags: Bool = try self.supportsNewestRules()
         for attempt in (supportsFlags ? [rules.union(.flagsTimes)] : []) + [rules] {
             if let timed = try? self.candidate(with: attempt), timed.plan.stream?.followsClock == true { return timed }
         }
@@ -120,7 +138,14 @@ struct GenerationBuilder: StatementComponent {
     /// A view of an earlier release that has dead letters continues to write them to the folder of its table.
     func candidate(with rules: ViewJob.Rules, sharesDeadLetters: Bool = false) throws(QueryError) -> Candidate {
         let (job, options) = try self.options()
+        let rules: ViewJob.Rules = options.allowsSkew ? rules.subtracting(.sharesVersions) : rules
         let expansion = ViewExpansion(request: self.request, catalog: self.scope.catalog)
+        if rules.contains(.sharesVersions) {
+            let plain = try self.candidate(with: rules, expanding: [], sharesDeadLetters: sharesDeadLetters)
+            let origins: InputOrigins = self.origins(capture: plain.generation.capture?.name)
+            let expands: Bool = origins.mayCross && (try? expansion.views(below: self.view, keeping: [])) != nil
+            if origins.unversioned == nil, !expands { return plain }
+        }
         let expands = !job.isBatch && rules.contains(.followsViews) && !options.allowsSkew
         var expanded = expands ? try expansion.views(below: self.view, keeping: []) : []
         var candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)

@@ -23,6 +23,14 @@ package protocol ViewProvider: Sendable {
         warn: (String) -> Void
     ) throws(QueryError) -> any Table
 
+    /// Returns the snapshots that a statement must read in place of the newest ones, so that related views agree.
+    func commonVersion(
+        of read: [(view: StoredObject, table: any Table)],
+        _ reads: inout ViewReads,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) -> [any Table]
+
     /// Returns a table such as `weir.views`, or nil if there is none with this name.
     func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)?
 

@@ -123,7 +123,7 @@ package struct SubmittedSource {
         return bytes + PinnedObjects.lines(for: keys, in: catalog, isSQL: self.isSQL).utf8
     }
 
-    /// Returns a warning if a source with copied objects reads a view and another input that have a common origin.
+    /// Returns a warning if a source with copied objects reads a view and another input whose versions hide a common origin.
     package static func skewWarning(
         about pinned: PinnedObjects,
         in catalog: CatalogState,
@@ -131,12 +131,12 @@ package struct SubmittedSource {
     ) -> String? {
         let formats = StreamFormats(formats: FormatCatalog(connectors: connectors), connectors: connectors)
         let view = DeepStack.run {
-            InputPaths(
+            InputOrigins(
                 of: pinned.catalog.objects.map(\.key),
                 in: catalog,
-                database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) },
-                canExpand: { _ in false }
-            ).obstacle
+                capture: { $0?.current?.capture?.name },
+                database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) }
+            ).unversioned
         }
         return view.map {
             "the job names \($0.title) and another input that follow the same view or database, and can see a transaction "

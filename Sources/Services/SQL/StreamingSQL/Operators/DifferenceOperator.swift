@@ -10,8 +10,8 @@ internal import ViewSnapshots
 
 /// The operator that turns the checkpoints of a materialized view, or of one table of a capture, into changes.
 ///
-/// Its state is the columns that the query reads, as it last read them, in the rows that pass its first filter. A whole difference precedes the next barrier, so
-/// a checkpoint of this stream has one checkpoint of the view.
+/// Its state is the columns that the query reads, as it last read them, in the rows that pass its first filter. A whole
+/// difference precedes the next barrier, so a checkpoint of this stream has one checkpoint of the view.
 final class DifferenceOperator: StreamOperator, MemoryHolder {
     /// A version of the input, with the positions of the stored columns in it.
     private typealias Input = (version: ViewVersion, columns: [Int])
@@ -37,8 +37,9 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     private let waitsForReplacement: Bool
     private let failures: FailedRows
 
-    /// The checkpoint of a capture to which all of its readers in this stream advance at a barrier.
-    private let agreed: BarrierValue<ViewFeedState>
+    /// The last checkpoint of this stream that the operator has passed.
+    private var checkpoint = Int64.min
+    private var hasStopped = false
 
     /// The rows, or nil in the subtasks that only pass on the watermark.
     private var rows: StoredRows?
@@ -56,14 +57,13 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
         reading wanted: [Field],
         where condition: Expression?,
         isInView: Bool,
-        agreeing agreed: BarrierValue<ViewFeedState>,
         failures: FailedRows,
         _ context: StreamContext,
         spillDirectory: String
     ) throws(QueryError) {
         let stored = wanted.sorted { $0.name < $1.name }
         (self.source, self.stored, self.output) = (source, stored, wanted.compactMap(stored.firstIndex))
-        (self.waitsForReplacement, self.failures, self.agreed) = (isInView, failures, agreed)
+        (self.waitsForReplacement, self.failures) = (isInView, failures)
         guard context.ownsSingleKey else { return }
         let key = (source.part?.key ?? source.traits.key ?? []).compactMap(stored.map(\.name).firstIndex)
         self.rows = StoredRows(context, spillDirectory: spillDirectory)
@@ -86,18 +86,12 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     private var hasErrorColumn: Bool { self.source.part != nil || self.stored.isEmpty }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
-        if self.source.part == nil, let state = self.source.feed?.state { try self.follow(state) }
+        if self.source.part == nil { try self.follow() }
     }
 
     func flush() throws(QueryError) {
         self.isFlushing = true
-        guard let feed = self.source.feed else { return }
-        if self.source.part != nil {
-            if self.rows != nil { try self.follow(self.agreed.value { feed.state }) }
-        } else if self.number == 0 {
-            // A new stream would otherwise take the view to be empty.
-            try self.follow(feed.state)
-        }
+        try self.follow()
     }
 
     func advance(to watermark: Int64) {
@@ -105,18 +99,14 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     }
     func expire(now: Int64) {}
 
-    private func follow(_ state: ViewFeedState) throws(QueryError) {
-        guard exchange(&self.number, with: state.number) != state.number else { return }
+    private func follow() throws(QueryError) {
+        guard let state = self.source.feed?.state(after: self.checkpoint), state.number > self.number else { return }
+        self.number = state.number
         var need = self.source.part
         need?.fields = self.stored
         guard
             let new = state.versions.first(where: { version in need.map { version.part?.serves($0) == true } ?? true })
-        else {
-            return self.source.report(
-                obstacle:
-                    "the capture of the database lacks columns of '\(self.source.summary)' that the view reads, until its next snapshot"
-            )
-        }
+        else { return }
         let columns = self.stored.compactMap { field in
             new.fields.firstIndex { $0.name == field.name && $0.type == field.type }
         }
@@ -147,6 +137,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
                 help: "submit the job again, without its state and with empty sinks"
             )
         }
+        self.hasStopped = true
         self.source.report(obstacle: message + "; ALTER MATERIALIZED VIEW … REBUILD builds this view again")
     }
 
@@ -155,7 +146,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
             self.watermark = max(self.watermark, min(version.watermark, .max - 1))
         }
         guard self.rows != nil else { return }
-        self.previous = version
+        (self.previous, self.hasStopped) = (version, false)
         self.source.report(obstacle: nil)
     }
 
@@ -225,7 +216,13 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     }
 
     func shrink() throws(QueryError) { try self.rows?.shrink() }
-    func freeze(_ checkpoint: Int64) -> [RowStatePiece] { self.rows?.freeze(checkpoint, heading: []) ?? [] }
+
+    func freeze(_ checkpoint: Int64) -> [RowStatePiece] {
+        self.checkpoint = checkpoint
+        if self.hasStopped, self.rows != nil { self.source.feed?.inputs.disclaim(checkpoint) }
+        return self.rows?.freeze(checkpoint, heading: []) ?? []
+    }
+
     func settle(_ checkpoint: Int64, isStored: Bool) { self.rows?.settle(isStored: isStored) }
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) { _ = try self.rows?.restore(chunk, piece: piece) }
 

@@ -24,7 +24,8 @@ struct CaptureWatch {
     ) -> CapturePlanner.Trouble? {
         assert(capture.isCapture, "only a capture has readers to exclude")
         let (failure, readers) = (job.programFailure, catalog.readers(ofCapture: capture.key.name))
-        if failure != nil || capture.current?.snapshotCause != nil
+        let hasFailedTable: Bool = capture.current?.capture?.parts.contains { $0.copy?.state == .failed } == true
+        if failure != nil || capture.current?.snapshotCause != nil || hasFailedTable
             || readers.contains(where: { $0.generation.exclusion != nil })
         {
             self.probes.start(job.id) { [store, connectors] _ in
@@ -34,11 +35,27 @@ struct CaptureWatch {
         }
         guard let current = capture.current, let cause = doubt ?? failure?.message else { return nil }
         let needsSnapshot = doubt != nil || failure?.fault == .needsSnapshot || failure?.fault == .undecodable
-        let text = cause.replacing("; " + SnapshotAdvice.text, with: "").replacing(
+        return .init(of: current.id, cause: Self.withoutAdvice(cause), needsSnapshot: needsSnapshot)
+    }
+
+    /// Returns what a checkpoint of a capture shows about its tables.
+    static func report(on capture: Generation, _ checkpoint: ViewCheckpoint?) -> TableReport {
+        guard let checkpoint, checkpoint.isReady else { return TableReport() }
+        let unread: [Int: String] = checkpoint.viewInput.unreadTables
+        var failures: [Int: String?] = [:]
+        for number in capture.capture?.numbers ?? [] where unread[number] != "" {
+            guard unread[number] != nil || ViewCheckpoint(checkpoint.manifest, part: number) != nil else { continue }
+            failures.updateValue(unread[number].map(Self.withoutAdvice), forKey: number)
+        }
+        return TableReport(of: capture.id, failures: failures)
+    }
+
+    /// Removes the advice to take a snapshot by hand.
+    private static func withoutAdvice(_ cause: String) -> String {
+        cause.replacing("; " + SnapshotAdvice.text, with: "").replacing(
             SnapshotAdvice.text,
             with: "wait for the snapshot"
         )
-        return .init(of: current.id, cause: text, needsSnapshot: needsSnapshot)
     }
 
     private static func probe(

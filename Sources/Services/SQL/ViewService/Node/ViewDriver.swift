@@ -29,6 +29,9 @@ final class ViewDriver {
     private var known: (version: UInt64, catalog: CatalogState)?
     private var hasGroup = false
 
+    /// Whether all nodes can run a capture whose tables take their own snapshots.
+    private var canSeparateTables = false
+
     /// The recent scripts of each generation with their secrets, the newest last, which are needed to drop its slots.
     ///
     /// A secret may be dropped together with its view, and a slot stays at the old address of a table.
@@ -138,11 +141,7 @@ final class ViewDriver {
             let old = view.current.flatMap { $0.isStreaming && pending.isStreaming ? jobs[$0.id] : nil }
             reconciler.verdicts[pending.id] = self.verdict(on: job, pending.options, replacing: old, reconciler.present)
         }
-        for capture in views where capture.isCapture {
-            guard let job = capture.current.flatMap({ jobs[$0.id] }), let entry = ledger[job.id] else { continue }
-            let doubt = job.checkpoint.flatMap { try? self.manifests.read($0, reconciler.present) }?.doubt
-            reconciler.troubles[capture.key.name] = self.captures.examine(capture, entry, doubt: doubt, in: catalog)
-        }
+        try self.examineCaptures(for: &reconciler, jobs, ledger)
         let now = SystemWallClock().millisecondsSince1970
         var steps = reconciler.steps(at: now)
         if !steps.isEmpty, !isChanged {
@@ -167,6 +166,28 @@ final class ViewDriver {
         self.isSettled = steps.isEmpty && views.allSatisfy { $0.pending == nil }
         let waits = views.compactMap { $0.current?.refreshDueAt }.map { $0 - now }.filter { $0 > 0 }
         return (waits + [Self.idleMilliseconds]).min()
+    }
+
+    private func examineCaptures(
+        for reconciler: inout ViewReconciler,
+        _ jobs: [String: GenerationJob],
+        _ ledger: JobCatalog
+    ) throws {
+        let catalog: CatalogState = reconciler.catalog
+        if !self.canSeparateTables, !catalog.captureNames.isEmpty {
+            self.canSeparateTables = try self.link.supportsNamedLookups()
+        }
+        if self.canSeparateTables { reconciler.tables = [:] }
+        for capture in catalog.materializedViews where capture.isCapture {
+            guard let current = capture.current, let job = jobs[current.id], let entry = ledger[job.id] else {
+                continue
+            }
+            let (name, last) = (
+                capture.key.name, job.checkpoint.flatMap { try? self.manifests.read($0, reconciler.present) }
+            )
+            reconciler.troubles[name] = self.captures.examine(capture, entry, doubt: last?.doubt, in: catalog)
+            reconciler.tables?[name] = CaptureWatch.report(on: current, last)
+        }
     }
 
     private func sample(

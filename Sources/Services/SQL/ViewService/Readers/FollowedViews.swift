@@ -48,6 +48,7 @@ struct FollowedView {
     var object: StoredObject?
     var job: GenerationJob?
     var served: ServedSnapshot?
+    var history = SnapshotHistory()
 
     /// The number of the round that found ``job``'s checkpoint, and of the round whose checkpoint was last loaded.
     var wantedRound: UInt64 = 0
@@ -65,6 +66,13 @@ struct FollowedView {
     var health = CheckedHealth()
 
     var isBehind: Bool { self.loadedRound < self.wantedRound }
+
+    /// Whether a read needs neither a warning nor an error.
+    var isHealthy: Bool {
+        self.job != nil && self.job?.state != .failed && self.object?.current?.refreshFailure == nil
+            && self.served?.loss == nil && self.served?.doubt == nil && self.served?.rowError == nil
+            && self.health.warnings.isEmpty
+    }
 
     mutating func note(_ error: QueryError, from time: Duration) {
         self.problem = (error, min(time, self.problem?.from ?? time))
@@ -94,6 +102,9 @@ struct FollowedViews {
     /// The time since which there have been views, and therefore regular rounds.
     var followsSince = Duration.zero
 
+    /// The jobs that readers have recently asked to catch up, with the time of the request.
+    var hurriedAt: [UInt64: Duration] = [:]
+
     private var held: [Held] = []
     private(set) var evictionCount = 0
 
@@ -122,13 +133,9 @@ struct FollowedViews {
     /// Stores a view, and opens or closes its gate.
     mutating func store(_ view: FollowedView, _ oid: Int) {
         self.views[oid] = view
-        let isPlain =
-            view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
-            && view.served?.loss == nil && view.served?.doubt == nil && view.served?.rowError == nil
-            && view.health.warnings.isEmpty
         let end = min(self.contactAt + Self.silenceLimit, view.health.validUntil)
         view.gate.state.withLock { gate in
-            (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))
+            (gate.open, gate.validUntil) = (view.isHealthy ? view.served : nil, min(end, view.problem?.from ?? end))
         }
     }
 
@@ -172,6 +179,14 @@ struct FollowedViews {
             current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
         }
         let currentBytes = Self.byteCount(of: current)
+        // The earlier versions for statements that read several views must not displace those of running statements.
+        let earlier: [ViewSnapshot] = self.views.values.flatMap { $0.history.entries.flatMap(\.served.snapshots) }
+        let isShort: Bool =
+            isDiskFull || Self.byteCount(of: current + earlier) - currentBytes > max(currentBytes, memoryBytes / 2)
+        for (oid, view) in self.views where !view.history.entries.isEmpty && (isShort || now >= view.history.keptUntil)
+        {
+            self.views[oid]?.history.entries = []
+        }
         let known = Set(current.map { ObjectIdentifier($0) })
         var outdated = self.held.compactMap(\.holder).filter { holder in
             holder.snapshots.contains { !known.contains(ObjectIdentifier($0)) }

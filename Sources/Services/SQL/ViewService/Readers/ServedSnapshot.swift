@@ -1,4 +1,5 @@
 internal import Columns
+internal import JobsCore
 internal import Locks
 internal import QueryExecution
 internal import QueryPlan
@@ -27,6 +28,7 @@ extension QueryError {
 final class ServedSnapshot: KeyedTable, SnapshotHolder {
     let generation: String
     let job: UInt64
+    let version: SourceVersion
 
     /// A description of the input that was gone when the generation was rebuilt, if there is any.
     let loss: String?
@@ -53,10 +55,11 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
         job: UInt64,
         loss: String?,
         of checkpoint: ViewCheckpoint,
+        version: SourceVersion,
         versions: [ViewVersion],
         loadedAt: Duration
     ) {
-        (self.job, self.loss, self.versions) = (job, loss, versions)
+        (self.job, self.loss, self.version, self.versions) = (job, loss, version, versions)
         (self.doubt, self.rowError) = (checkpoint.doubt, checkpoint.rowError)
         (self.generation, self.loadedAt, self.current) = (generation, loadedAt, table.current)
         (self.summary, self.fields) = (table.summary, table.fields)

@@ -78,6 +78,13 @@ final class ViewFollower: Sendable {
         }
     }
 
+    /// Returns a signal that is raised after every change for as long as the process lives.
+    func listen() -> Wakeup {
+        let (wakeup, number) = (Wakeup(), self.waiterCount.wrappingAdd(1, ordering: .relaxed).newValue)
+        self.waiters.withLock { $0[number] = wakeup }
+        return wakeup
+    }
+
     /// Starts a round, and returns its number.
     func requestRound() -> UInt64 {
         defer { self.wakeup.signal() }
@@ -187,6 +194,7 @@ final class ViewFollower: Sendable {
             switch result {
             case .success(let served?):
                 state.register(served)
+                view.history.add(view.served, before: served)
                 (view.served, view.problem, view.loadedRound) = (served, nil, before.wantedRound)
             case .success(nil):
                 view.loadedRound = before.wantedRound
@@ -263,6 +271,7 @@ final class ViewFollower: Sendable {
             job: committed.job,
             loss: loss,
             of: checkpoint,
+            version: checkpoint.version(ofView: oid, job: committed.job),
             // A snapshot that is revoked must not keep its rows.
             versions: self.servesClients ? [] : versions,
             loadedAt: self.clock.now
@@ -296,18 +305,24 @@ final class ViewFollower: Sendable {
         guard view.object?.isCapture == true else {
             return [try load(checkpoint, generation.definition.fields, after: view.served?.snapshots.first)]
         }
-        let parts = (generation.capture?.parts ?? []).enumerated().filter { view.tables.contains($1.table) }
-        return try parts.map { index, part throws(QueryError) in
-            guard let own = ViewCheckpoint(checkpoint.manifest, part: index) else {
+        let unread: [Int: String] = checkpoint.viewInput.unreadTables
+        let parts = zip(generation.capture?.numbers ?? [], generation.capture?.parts ?? []).filter {
+            view.tables.contains($1.table) && unread[$0] == nil
+        }
+        return try parts.map { number, part throws(QueryError) -> ViewVersion? in
+            guard let own = ViewCheckpoint(checkpoint.manifest, part: number) else {
+                // The job may not have restarted with a table that the catalog has added.
+                if part.copy != nil { return nil }
                 throw .damagedView("a table is missing")
             }
-            let previous = view.served?.versions.first {
+            let previous = view.served?.versions.last {
                 $0.part?.serves(part) == true && $0.fields == part.storedFields
+                    && $0.number == number
             }
             var version = try load(own, part.storedFields, after: previous?.rows)
-            version.part = part
+            (version.part, version.number) = (part, number)
             return version
-        }
+        }.compactMap(\.self)
     }
 
     private static func read(

@@ -63,6 +63,7 @@ extension ViewReaders {
     ) throws(QueryError) {
         var first: [String?]?
         var isHurried = false
+        var hurriedTables: Set<Int>?
         var started: (view: StoredObject, generation: String)?
         var request: (job: UInt64, token: UInt64, round: UInt64)?
         try self.watch(view, cancellation, report) { object throws(QueryError) in
@@ -73,6 +74,7 @@ extension ViewReaders {
             if let exclusion = current.exclusion {
                 throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(exclusion)")
             }
+            if try self.awaitsTables(of: current, view, &hurriedTables) { return current }
             if current.isStreaming { return try self.catchUp(current, of: view, &request) ? nil : current }
             // A build in progress may have read its input too early, but any later one will do.
             let earlier = first ?? [current.id, object.pending?.id]
@@ -165,6 +167,27 @@ extension ViewReaders {
         return true
     }
 
+    /// Ends the pauses before the snapshots of a view's failed tables once, and returns whether any is outstanding.
+    private func awaitsTables(
+        of generation: Generation,
+        _ view: StoredObject,
+        _ hurried: inout Set<Int>?
+    ) throws(QueryError) -> Bool {
+        let copies = (self.follower.state.withLock { $0.catalog }?.troubledCopies(of: generation) ?? []).filter {
+            $0.copy.state != .ready
+        }
+        let failed = copies.filter { $0.copy.state == .failed }
+        if hurried == nil, !failed.isEmpty {
+            hurried = Set(failed.map(\.copy.number))
+            try self.store.update { $0.hurryTables(of: generation) }
+        }
+        if let (table, copy) = failed.first(where: { hurried?.contains($0.copy.number) == false }) {
+            let subject = "cannot refresh the materialized view '\(view.name)'"
+            throw QueryError("not-ready", "\(subject): cannot take a snapshot of '\(table)': \(copy.cause ?? "")")
+        }
+        return !copies.isEmpty
+    }
+
     /// Returns whether the current generation of a capture is about to be replaced, because it cannot continue.
     private func needsSnapshot(_ capture: StoredObject) -> Bool {
         let known = self.follower.state.withLock { $0.generations }
@@ -237,6 +260,10 @@ extension ViewReaders {
         guard generation.awaited.isEmpty else { return "a view that it reads is being rebuilt" }
         if known == nil, let pending = catalog?.capture(of: generation)?.pending {
             return "the capture of the database is taking a snapshot: " + self.progress(of: pending)
+        }
+        if catalog?.capture(of: generation)?.pending == nil, let table = catalog?.awaitedTables(of: generation).first {
+            return "the capture of the database is taking a snapshot of '\(table.table)', which starts once the open "
+                + "writing transactions of the server have ended"
         }
         guard let id = known?.id, let job = try? self.follower.link.job(id) else {
             return "its job has not started yet"

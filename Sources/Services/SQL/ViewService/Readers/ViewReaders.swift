@@ -17,6 +17,9 @@ package final class ViewReaders: ViewProvider {
     let follower: ViewFollower
     let store: any CatalogStore
 
+    /// The views that the stream of a worker reads.
+    let inputs = FollowedInputs()
+
     /// The time that a statement waits for columns that the catalog already shows, before it reads the old ones.
     private static let newColumnsTimeout = Duration.milliseconds(500)
 
@@ -92,10 +95,7 @@ package final class ViewReaders: ViewProvider {
     package func readOnce(_ view: StoredObject) throws(QueryError) -> any Table {
         let cancellation = QueryCancellation()
         try self.acquire(view, cancellation)
-        defer {
-            self.release(view)
-            self.follower.state.withLock { if $0.views[view.oid]?.userCount == 0 { $0.remove(view.oid) } }
-        }
+        defer { self.release(view, keeps: false) }
         return try self.follower.wait(cancellation) { () throws(QueryError) in
             try self.reading(of: view, waitsForBuild: true)?.served
         }
@@ -128,8 +128,8 @@ package final class ViewReaders: ViewProvider {
         return subscription
     }
 
-    /// Follows a view, and protects it from eviction until ``release(_:)``.
-    private func acquire(_ view: StoredObject, _ cancellation: QueryCancellation) throws(QueryError) {
+    /// Follows a view, and protects it from eviction until ``release(_:keeps:)``.
+    func acquire(_ view: StoredObject, _ cancellation: QueryCancellation) throws(QueryError) {
         let now = self.follower.clock.now
         let isKnown = self.follower.state.withLock { state in
             let isCutOff = !state.views.isEmpty && state.followsSince + FollowedViews.silenceLimit <= now
@@ -148,11 +148,11 @@ package final class ViewReaders: ViewProvider {
         }
     }
 
-    func release(_ view: StoredObject) {
+    func release(_ view: StoredObject, keeps: Bool = true) {
         self.follower.state.withLock { state in
             state.views[view.oid]?.userCount -= 1
-            if let followed = state.views[view.oid], followed.userCount == 0, followed.served == nil,
-                followed.problem != nil
+            if let followed = state.views[view.oid], followed.userCount == 0,
+                !keeps || followed.served == nil && followed.problem != nil
             {
                 state.remove(view.oid)
             }
@@ -232,6 +232,7 @@ package final class ViewReaders: ViewProvider {
             let isRefused = followed.problem.map { $0.from <= self.follower.clock.now } ?? false
             return followed.loadedRound >= round || isRefused ? () : nil
         }
+        self.follower.state.withLock { $0.views[view.oid]?.history.entries = [] }
     }
 }
 

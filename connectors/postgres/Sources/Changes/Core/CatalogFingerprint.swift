@@ -20,6 +20,8 @@ struct CatalogFingerprint {
         case separate
         /// A publication that includes generated columns.
         case generated
+        /// A table that Weir is about to add to the publication.
+        case awaited
     }
 
     private struct Key: Hashable {
@@ -48,9 +50,20 @@ struct CatalogFingerprint {
 
     private func has(_ kind: Kind, _ key: Key) -> Bool { self.entries[Key(kind: kind, id: key.id)] != nil }
 
+    private static let awaited = Key(kind: .awaited, id: "0")
+    private var awaitsPublication: Bool { self.entries[Self.awaited] != nil }
+
+    /// Records that the table may yet be added to the publication, unless an earlier fingerprint has found it there.
+    mutating func awaitPublication(after old: CatalogFingerprint, isUnread: Bool) {
+        guard old.awaitsPublication || isUnread && old.entries.isEmpty, !self.entries.isEmpty,
+            !self.entries.contains(where: { $0.key.kind == .member && $0.value.version != 0 })
+        else { return }
+        self.entries[Self.awaited] = ("", 0)
+    }
+
     /// Returns the publication that may not have contained the table all the time since an earlier fingerprint.
     func interruptedPublication(since old: CatalogFingerprint) -> String? {
-        guard !old.entries.isEmpty else { return nil }
+        guard !old.entries.isEmpty, !old.awaitsPublication else { return nil }
         // A publication that is newer than the fingerprint was created together with its entries.
         return self.entries.first { key, entry in
             key.kind == .member && (old.entries[key].map { $0.version != entry.version } ?? self.has(.separate, key))

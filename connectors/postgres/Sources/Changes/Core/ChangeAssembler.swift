@@ -13,8 +13,11 @@ struct ChangeAssembler {
     /// The start of the year 2000, from which the server counts time, in milliseconds since 1970.
     static let epochMilliseconds: Int64 = 946_684_800_000
 
-    /// The OID of each member's table.
+    /// The OID of each member's table, or 0 if its changes are ignored.
     private let tables: [UInt32]
+
+    /// The position before which each member already has the transactions.
+    private let starts: [Int64]
     private var builders: [PageBuilder?]
     private var pages: [ChangePage] = []
     private var old: [LogValue] = []
@@ -22,8 +25,8 @@ struct ChangeAssembler {
     private var commitTime: Int64 = 0
     private var commit = CommitMark(position: 0)
 
-    /// The error for a change of a table that has no layout.
-    private var undefined = MessageCursor.malformed
+    /// The error for a change of each member that has no layout.
+    private var undefined: [PostgresError]
 
     /// The last transaction of this connection that changed one of the tables.
     private(set) var mark: CommitMark?
@@ -37,7 +40,9 @@ struct ChangeAssembler {
     private(set) var position: Int64
     private(set) var isInTransaction = false
 
-    init(tables: [UInt32], position: Int64, history: HistoryCheck? = nil) {
+    init(tables: [UInt32], starts: [Int64]? = nil, position: Int64, history: HistoryCheck? = nil) {
+        self.starts = starts ?? tables.map { _ in 0 }
+        self.undefined = tables.map { _ in MessageCursor.malformed }
         self.history = history
         self.tables = tables
         self.builders = tables.map { _ in nil }
@@ -66,7 +71,7 @@ struct ChangeAssembler {
     /// Makes a member's new changes fail until it is defined again.
     mutating func refuse(_ member: Int, with error: PostgresError) {
         self.closePage(of: member)
-        (self.builders[member], self.undefined) = (nil, error)
+        (self.builders[member], self.undefined[member]) = (nil, error.concerning(member))
     }
 
     private mutating func checkHistory(before position: Int64) throws(PostgresError) {
@@ -74,10 +79,10 @@ struct ChangeAssembler {
     }
 
     /// Notes a change of a table, and returns false if the job has already read it.
-    private mutating func acceptChange() throws(PostgresError) -> Bool {
+    private mutating func acceptChange(of member: Int) throws(PostgresError) -> Bool {
         try self.history?.noteChange(in: self.commit)
         self.mark = self.commit
-        return self.history == nil
+        return self.history == nil && self.commit.position >= self.starts[member]
     }
 
     private mutating func closePage(of member: Int) {
@@ -138,8 +143,8 @@ struct ChangeAssembler {
 
     /// Adds a truncation, which has a page of its own.
     private mutating func truncate(_ member: Int) throws(PostgresError) {
-        guard try self.acceptChange() else { return }
-        guard self.builders[member] != nil else { throw self.undefined }
+        guard try self.acceptChange(of: member) else { return }
+        guard self.builders[member] != nil else { throw self.undefined[member] }
         self.closePage(of: member)
         try self.append(.truncate, [], to: member)
         self.closePage(of: member)
@@ -150,8 +155,8 @@ struct ChangeAssembler {
     }
 
     private mutating func add(_ tag: Unicode.Scalar, _ cursor: MessageCursor, to member: Int) throws(PostgresError) {
-        guard try self.acceptChange() else { return }
-        guard let layout = self.builders[member]?.layout else { throw self.undefined }
+        guard try self.acceptChange(of: member) else { return }
+        guard let layout = self.builders[member]?.layout else { throw self.undefined[member] }
         var cursor = cursor
         let first = try cursor.tag()
         let hasOld = first == "K" || first == "O"
@@ -189,7 +194,7 @@ struct ChangeAssembler {
                     "the key of a row of \(layout.table) changed, and the server did not send the large value in its "
                     + "column \(Quoted.name(layout.columns[missing].name))",
                 help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and "
-            )
+            ).concerning(member)
         }
         try self.append(deletion, self.old, to: member)
         try self.append(.insert, self.new, to: member)

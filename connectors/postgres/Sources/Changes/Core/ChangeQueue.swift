@@ -50,6 +50,8 @@ struct ChangeQueue<File: Sendable>: Sendable {
     var received: Int64 { self.batches.last?.end ?? self.position }
     var receivedMark: CommitMark { self.batches.compactMap(\.mark).last ?? self.mark }
 
+    var isEmpty: Bool { self.batches.isEmpty }
+
     var isFull: Bool {
         self.batches.count >= Self.limits.batches || self.batches.count { $0.file != nil } >= Self.limits.files
             || self.batches.reduce(0) { $0 + $1.memoryBytes } >= Self.limits.memoryBytes
@@ -63,7 +65,8 @@ struct ChangeQueue<File: Sendable>: Sendable {
         } else if self.batches.isEmpty {
             self.complete(batch)
         } else {
-            self.batches[self.batches.count - 1].end = batch.end
+            let last: Int = self.batches.count - 1
+            (self.batches[last].end, self.batches[last].mark) = (batch.end, batch.mark ?? self.batches[last].mark)
         }
     }
 

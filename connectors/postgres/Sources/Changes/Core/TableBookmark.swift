@@ -32,6 +32,9 @@ struct TableBookmark: Hashable, Sendable {
     /// The ``digest(ofColumn:)`` of each column that a query read in the snapshot, by column number.
     var columnDigests: [Int: UInt32] = [:]
 
+    /// Whether the table could be opened, without which it has no OID.
+    var isOpened: Bool { self.oid != 0 }
+
     /// Returns the FNV-1a hash of a name.
     static func digest(ofColumn name: String) -> UInt32 {
         name.utf8.reduce(0x811C_9DC5) { ($0 ^ UInt32($1)) &* 0x0100_0193 }

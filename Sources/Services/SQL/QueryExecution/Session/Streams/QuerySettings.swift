@@ -28,6 +28,8 @@ struct QuerySettings: Hashable, Sendable {
     var dateOrder = DateOrder.monthFirst
     /// Whether a materialized view whose job has failed serves its last rows.
     var allowsStale = false
+    /// Whether a statement may read related materialized views at different versions.
+    var allowsSkew = false
 
     private static let modes: [String: QueryMode] = ["streaming": .stream, "automatic": .auto]
 
@@ -55,15 +57,15 @@ struct QuerySettings: Hashable, Sendable {
             self.mode = mode
         case "timezone", "table.local-time-zone":
             self.zone = try TimeContext(zones).zone(forSetting: value, isJava: name != "timezone")
-        case "allow_stale":
+        case "allow_skew", "allow_stale":
             guard let flag = TableOptions.flags[text] ?? ["on": true, "off": false][text] else {
                 throw QueryError(
                     "option-value",
-                    "'\(value)' is not a valid value of allow_stale",
+                    "'\(value)' is not a valid value of \(name)",
                     help: "use true or false"
                 )
             }
-            self.allowsStale = flag
+            if name == "allow_skew" { self.allowsSkew = flag } else { self.allowsStale = flag }
         case "state_ttl", "table.exec.state.ttl":
             guard let time = DurationText.milliseconds(text.contains(where: \.isLetter) ? text : text + "ms") else {
                 let help =
@@ -76,8 +78,8 @@ struct QuerySettings: Hashable, Sendable {
                 "unknown-option",
                 "there is no setting named '\(name)'",
                 help: Self.equivalents[name]
-                    ?? "the settings are allow_stale, dialect, disabled_optimisations, mode, recursion_limit, "
-                    + "search_path, state_ttl and TimeZone"
+                    ?? "the settings are allow_skew, allow_stale, dialect, disabled_optimisations, mode, "
+                    + "recursion_limit, search_path, state_ttl and TimeZone"
             )
         }
     }

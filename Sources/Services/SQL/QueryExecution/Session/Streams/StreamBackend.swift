@@ -34,6 +34,12 @@ package protocol PlannedStream {
     var readsClock: Bool { get }
     /// Whether another job would compute other values from the same input.
     var isVolatile: Bool { get }
+
+    /// The number of each source's table, if the stream is a capture whose tables take their own snapshots.
+    var tableNumbers: [Int] { get }
+
+    /// The materialized views that the stream follows, if it runs and reads any.
+    var inputs: (any StreamInputs)? { get }
     /// A function whose result changes when the passing of time has made rows enter or leave.
     var alarmCount: @Sendable () -> Int64 { get }
     /// The warning for a view that filters by the current time, but does not update its rows as that time passes.

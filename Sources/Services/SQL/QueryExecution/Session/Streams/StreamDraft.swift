@@ -34,6 +34,9 @@ package struct StreamDraft {
     /// The materialized view that stores the rows of the only output, if any.
     package let view: ViewJob?
 
+    /// Whether the job may read related views at different versions.
+    package let allowsSkew: Bool
+
     /// Whether a query depends on the current time in a way that its plan does not show.
     package let hidesClock: Bool
     package let identifiers: PlanIdentifiers
@@ -55,9 +58,11 @@ package struct StreamDraft {
 
     init(_ draft: JobDraft, text: QueryText, formats: StreamFormats, generation: Int?) {
         var counts: [String: Int] = [:]
-        self.outputs = draft.outputs.map { query, target in
+        let numbers: [Int] = text.view?.tableNumbers ?? []
+        self.outputs = draft.outputs.enumerated().map { index, output in
+            let (query, target) = output
             let name = Self.fileName(target.map { $0.table?.name.lowercased() ?? "copy" } ?? "result")
-            let count = counts[name, default: 0] + 1
+            let count = (index < numbers.count ? numbers[index] : counts[name, default: 0]) + 1
             counts[name] = count
             var fields =
                 target?.table.flatMap { $0.fields.count == query.fields.count ? $0.fields : nil } ?? query.fields
@@ -73,6 +78,7 @@ package struct StreamDraft {
         }
         self.name = text.streamName
         self.view = draft.targets.isEmpty ? text.view : nil
+        self.allowsSkew = draft.settings.allowsSkew || draft.settings.allowsStale
         self.hidesClock = draft.members.contains(where: \.record.hidesClock)
         self.identifiers = draft.identifiers
         self.formats = formats

@@ -129,6 +129,10 @@ struct StreamQueryRunner: StatementComponent {
                 requests: options.streaming.catchUps
             )
             (view.alarmCount, view.lastingWarning) = (planned.alarmCount, planned.clockWarning)
+            view.tableNumbers = planned.tableNumbers
+            if let inputs = planned.inputs {
+                (view.versionCount, view.inputVersion) = ({ inputs.versionCount }, inputs.version)
+            }
             return view
         }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in

@@ -1,7 +1,7 @@
-internal import Columns
+package import Columns
 internal import Expressions
 internal import Locks
-internal import QueryPlan
+package import QueryPlan
 internal import SQLBinder
 
 /// The append-only row storage of an in-memory table.
@@ -161,7 +161,7 @@ extension LogicalPlan {
         Set(self.tables.filter { $0 is TableSnapshot }.map { ObjectIdentifier($0) })
     }
 
-    var tables: [any Table] {
+    package var tables: [any Table] {
         var (found, visited, waiting) = ([any Table](), Set<Int>(), [self])
         while let plan = waiting.popLast() {
             waiting += plan.inputs

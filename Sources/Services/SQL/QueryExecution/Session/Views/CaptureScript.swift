@@ -14,12 +14,8 @@ extension CaptureUse {
     package func script(freshness: Int64) -> String {
         var job = ViewJob(name: self.name)
         (job.rules, job.freshness) = (.isCapture, freshness)
-        var tables: [StoredObject] = []
-        for part in self.parts {
-            var name = part.table.replacing(".", with: "_")
-            while tables.contains(where: { $0.name == name }) { name += "_" }
-            tables.append(part.declaration(named: name))
-        }
+        if self.hasSeparateTables { job.tableNumbers = self.numbers }
+        let tables: [StoredObject] = zip(self.parts, self.aliases).map { $0.declaration(named: $1) }
         return job.header + tables.map { "SELECT * FROM \($0.name.asQuotedName);\n" }.joined()
             + PinnedObjects.lines(for: tables.map(\.key), in: CatalogState(), replacing: tables)
     }

@@ -1,5 +1,6 @@
 package import Columns
-internal import JobsCore
+internal import CoreTypes
+package import JobsCore
 package import Storage
 package import ViewSnapshots
 
@@ -73,6 +74,40 @@ package struct ViewCheckpoint: Sendable {
     package var watermark: Int64 {
         let stage = self.manifest.pieces.first { ViewSummary(name: $0.name) != nil }?.owner.operatorID ?? ""
         return self.manifest.stageWatermarks.filter { $0.key.hasPrefix(stage + "<") }.values.min() ?? .min
+    }
+
+    /// The time for which the rows of a view without a version count as the newest.
+    private static let unversionedMilliseconds: Int64 = 86_400_000
+
+    /// Returns the version of the rows, which includes the view itself as an origin.
+    package func version(ofView oid: Int, job: UInt64) -> SourceVersion {
+        let createdAt: Int64 = self.manifest.createdAt
+        var version =
+            self.input.version ?? SourceVersion(time: createdAt, until: createdAt + Self.unversionedMilliseconds)
+        var digests: [Int: UInt64] = [:]
+        for piece in self.manifest.pieces {
+            guard let table = Self.table(ofStage: piece.owner.operatorID) else { continue }
+            var digest: UInt64 = digests[table] ?? job
+            // A run is identified by the checkpoint that has written it.
+            for number in piece.name.hasPrefix("run-") ? [piece.checkpoint, Int64(piece.index)] : [] {
+                var mixer = SplitMix64(seed: digest ^ UInt64(truncatingIfNeeded: number))
+                digest = mixer.next()
+            }
+            digests[table] = digest
+        }
+        for table in self.input.unreadTables.keys { digests[table] = nil }
+        version.origins[oid] = .init(
+            time: version.time,
+            digests: digests.mapValues { Int64($0 & (.max >> 2)) },
+            read: [0]
+        )
+        return version
+    }
+
+    /// Returns the number of the table whose rows a stage stores.
+    private static func table(ofStage name: String) -> Int? {
+        guard name.hasPrefix("result"), name.hasSuffix("/sink") else { return nil }
+        return name == "result/sink" ? 0 : Int(name.dropFirst("result.".count).dropLast("/sink".count)).map { $0 - 1 }
     }
 
     /// The reason why the rows may be wrong, if there is one.

@@ -2,6 +2,7 @@ package import CatalogCore
 package import Columns
 internal import ConnectorKit
 internal import CoreTypes
+package import JobsCore
 internal import Platform
 internal import StreamFormats
 internal import StreamQuery
@@ -19,6 +20,9 @@ package struct ViewVersion: Sendable {
     /// The table that the rows belong to, if they are those of a capture.
     package var part: CapturedRows?
 
+    /// The number of that table in the capture.
+    package var number = 0
+
     package init(_ rows: ViewSnapshot, _ fields: [Field], traits: RowTraits, watermark: Int64) {
         (self.rows, self.fields, self.traits, self.watermark) = (rows, fields, traits, watermark)
     }
@@ -26,15 +30,16 @@ package struct ViewVersion: Sendable {
     package func isSame(as other: ViewVersion) -> Bool {
         self.rows.runs.elementsEqual(other.rows.runs, by: ===)
             && (self.fields, self.traits, self.watermark) == (other.fields, other.traits, other.watermark)
+            && self.number == other.number
     }
 }
 
 /// What a stream knows about a materialized view that it reads.
 package struct ViewFeedState: Sendable {
-    /// The newest checkpoint that has been loaded, with one entry for each table of a capture.
+    /// The checkpoint that the stream reads, with one entry for each table of a capture.
     package var versions: [ViewVersion] = []
 
-    /// A number that rises whenever the checkpoint changes, and that is 0 until one has been loaded.
+    /// A number that rises whenever the checkpoint changes, and that is 0 until there is one.
     package var number: Int64 = 0
 
     /// The time of the monotonic clock at which no newer checkpoint had been committed.
@@ -47,20 +52,53 @@ package struct ViewFeedState: Sendable {
     /// The error of a row, because of which the newest checkpoint is not passed on.
     package var rowError: String?
 
+    /// The reason why the stream has been unable to advance for a while, if another input is behind.
+    package var delay: String?
+
+    /// The reason why the stream has advanced to versions that disagree, if it has.
+    package var skew: String?
+
     package init() {}
 }
 
-/// The checkpoints of a materialized view as they are committed.
+/// The checkpoints of a materialized view as they are passed to a stream.
 ///
 /// Isolation: any thread.
-package protocol ViewFeed: Sendable {
-    var state: ViewFeedState { get }
+package protocol ViewFeed: AnyObject, Sendable {
+    var inputs: any StreamInputs { get }
+
+    /// Returns the state for a stage whose last checkpoint has the given number.
+    ///
+    /// A stage that has not passed the newest barrier receives the state at which the first stage has reached it.
+    func state(after checkpoint: Int64) -> ViewFeedState
 
     /// Replaces the function that is called when the state has changed.
     func observe(_ wake: @escaping @Sendable () -> Void)
 
-    /// Looks for a newer checkpoint immediately.
+    /// Looks for a newer checkpoint immediately, and passes it on without waiting for its turn.
     func hurry()
+}
+
+/// All views that the stream of a process reads, which advance together.
+///
+/// Isolation: any thread.
+package protocol StreamInputs: Sendable {
+    /// Starts to pass on checkpoints; `tables` are those that the stream reads from a capture.
+    ///
+    /// `freshness` is nil unless the stream maintains a view.
+    func begin(_ feeds: [any ViewFeed], tables: [CapturedRows], freshness: Int64?, allowsSkew: Bool)
+
+    /// Fixes the versions that a checkpoint will have, unless another stage has reached its barrier.
+    func reach(_ checkpoint: Int64)
+
+    /// Notes that a stage could not advance to those versions.
+    func disclaim(_ checkpoint: Int64)
+
+    /// Returns the combined version of a recent checkpoint, or nil if none had been passed on.
+    func version(of checkpoint: Int64) -> SourceVersion?
+
+    /// The number of times that the versions have advanced.
+    var versionCount: Int64 { get }
 }
 
 extension StreamInputTable {

@@ -30,6 +30,9 @@ package struct ViewJob: Hashable, Sendable {
         /// Comparisons with the current time are also updated in differences, and outside the terms of a filter.
         package static let flagsTimes = Rules(rawValue: 128)
 
+        /// The inputs have a common ancestor, and are read at their newest common version.
+        package static let sharesVersions = Rules(rawValue: 256)
+
         package init(rawValue: Int64) { self.rawValue = rawValue }
     }
 
@@ -57,6 +60,9 @@ package struct ViewJob: Hashable, Sendable {
     /// The positions of the sort columns, or an empty list for the query's key.
     package var orderBy: [Int] = []
 
+    /// The number of each query of a capture whose tables take their own snapshots, in the place of ``orderBy``.
+    package var tableNumbers: [Int] = []
+
     package init(name: String) { self.name = name }
 
     /// Reads the settings from a script, or returns nil if it is not that of a view.
@@ -71,7 +77,8 @@ package struct ViewJob: Hashable, Sendable {
         self.freshness = min(max(numbers[1], Self.freshnessRange.lowerBound), Self.freshnessRange.upperBound)
         self.maxBytes = min(numbers[2], Self.sizeRange.upperBound)
         self.retain = numbers[3] == 0 ? nil : min(numbers[3], Self.retentionRange.upperBound)
-        self.orderBy = numbers[4...].map { Int($0) }
+        let rest: [Int] = numbers[4...].map { Int($0) }
+        if self.rules.contains(.isCapture) { self.tableNumbers = rest } else { self.orderBy = rest }
     }
 
     /// The text with which the script starts.
@@ -79,7 +86,7 @@ package struct ViewJob: Hashable, Sendable {
         let numbers: [Int64] = [
             (self.isBatch ? 1 : 0) | self.rules.rawValue, self.freshness, self.maxBytes, self.retain ?? 0,
         ]
-        let fields = numbers.map { String($0) } + self.orderBy.map { String($0) }
+        let fields = numbers.map { String($0) } + (self.orderBy + self.tableNumbers).map { String($0) }
         // A line break in the name would end the comment.
         let name = String(
             decoding: self.name.utf8.prefix(Self.nameLimit).map { max($0, UInt8(ascii: " ")) },

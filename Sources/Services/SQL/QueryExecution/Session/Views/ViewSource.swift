@@ -46,6 +46,7 @@ package final class ViewSource: StreamSource, CapableSource {
         let pause = Wakeup()
         while case let state = try self.state(), state.number == 0 {
             if let error = state.rowError { throw ConnectorError(.user, retry: .never, error) }
+            if let delay = state.delay { throw ConnectorError(.user, retry: .never, delay) }
             guard ConnectorCaller.current?.isCancelled() != true else {
                 throw ConnectorError(.external, retry: .after(.seconds(1)), "the view '\(self.summary)' is not ready")
             }
@@ -59,7 +60,7 @@ package final class ViewSource: StreamSource, CapableSource {
     package func makeStreamReader(wake: @escaping @Sendable () -> Void) -> any StreamReader { Reader(self, wake: wake) }
 
     private func state() throws(ConnectorError) -> ViewFeedState {
-        guard let state = self.feed?.state else {
+        guard let state = self.feed?.state(after: .max) else {
             let message = "cannot read the materialized view '\(self.summary)' outside its cluster"
             throw ConnectorError(.user, retry: .never, message)
         }
@@ -104,7 +105,9 @@ package final class ViewSource: StreamSource, CapableSource {
             self.polled.confirmedAt.map { Int64((SystemMonotonicClock().now - $0) / .milliseconds(1)) }
         }
 
-        var warning: String? { self.source.obstacle.withLock { $0 } ?? self.polled.warning }
+        var warning: String? {
+            self.source.obstacle.withLock { $0 } ?? self.polled.skew ?? self.polled.warning ?? self.polled.delay
+        }
 
         func endPosition(of split: Int) -> Int64? { self.polled.number == 0 ? nil : self.position }
         func advance(of split: Int) -> SplitAdvance { self.polled.number == 0 ? .unanswered : .caughtUp }

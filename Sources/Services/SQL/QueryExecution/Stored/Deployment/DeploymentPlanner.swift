@@ -182,7 +182,7 @@ struct DeploymentPlanner: StatementComponent {
         var candidate = try builder.candidate()
         candidate.generation.awaited = self.awaited(by: candidate.generation)
         if rebuilding != nil, !self.keepsSnapshot {
-            candidate.generation.rejectedSnapshot = self.base.capture(of: old.current)?.current?.id
+            candidate.generation.reject(self.base.capture(of: old.current)?.current)
         }
         try self.checkHistory(of: old, candidate, builder, cause: cause)
         if cause == nil { self.warnings = candidate.warnings }

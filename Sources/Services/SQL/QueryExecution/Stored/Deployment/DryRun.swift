@@ -88,20 +88,21 @@ final class DryRun: Sendable {
                 self.state.withLock { _ = $0.started.insert(step.key) }
             }
             guard outcome != .unchanged || step.key == deployment.steps[0].key else { continue }
-            let snapshot: String =
-                self.takesSnapshot(object.pending, in: state) ? "it takes a new snapshot of its database" : ""
+            let tables: String = self.newTables(of: object.pending, in: state).map { "'\($0)'" }.joined(separator: ", ")
+            let snapshot: String = tables.isEmpty ? "" : "it takes a new snapshot of \(tables)"
             let reason: String = [step.reason, snapshot].filter { !$0.isEmpty }.joined(separator: "; ")
             self.record(outcome, of: object.name, kind: object.kind.rawValue, because: reason)
         }
     }
 
-    /// Returns whether a generation needs a snapshot that neither its capture nor an earlier statement provides.
-    private func takesSnapshot(_ generation: Generation?, in state: CatalogState) -> Bool {
-        guard let generation, let use = generation.capture, state.waitsForCapture(generation) else { return false }
+    /// Returns the tables of a generation whose snapshots neither its capture nor an earlier statement provides.
+    private func newTables(of generation: Generation?, in state: CatalogState) -> [String] {
+        guard let generation, let use = generation.capture else { return [] }
         return self.snapshots.withLock { taken in
-            guard !taken.contains(where: { $0.name == use.name && $0.serves(use.parts) }) else { return false }
-            taken.append(use)
-            return true
+            defer { taken.append(use) }
+            return state.awaitedTables(of: generation).filter { need in
+                !taken.contains { $0.name == use.name && $0.serves([need]) }
+            }.map(\.table)
         }
     }
 }
@@ -164,6 +165,13 @@ private struct NoViews: ViewProvider {
     func checkCanChangeCatalog() {}
     func supportsLayers() -> Bool { true }
     func supportsNamedLookups() -> Bool { true }
+    func commonVersion(
+        of read: [(view: StoredObject, table: any Table)],
+        _ reads: inout ViewReads,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) -> [any Table] { read.map(\.table) }
+
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
     func fault(of view: StoredObject) -> JobFault? { nil }

@@ -1,11 +1,12 @@
 internal import CatalogCore
 internal import Columns
-internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
 
 /// The rewriting of materialized views as plain ones, for a stream that would otherwise see an ancestor twice.
+///
+/// It plans the views of 0.5.0 again, and those whose inputs may have no common version.
 struct ViewExpansion: StatementComponent {
     let request: StatementRequest
     let catalog: CatalogState
@@ -38,25 +39,5 @@ struct ViewExpansion: StatementComponent {
             "CREATE VIEW \(view.bareName.asQuotedName) (\(columns)) AS "
             + String(decoding: query.source[query.rangeWithHint], as: UTF8.self)
         return StoredObject(.view, name: view.name, definition)
-    }
-}
-
-extension CatalogState {
-    /// Returns the files or the connector of a stored table without contacting them, or nil for other objects.
-    ///
-    /// A secret that this catalog lacks is represented by its name.
-    func reference(of table: StoredObject) throws(QueryError) -> TableReference? {
-        guard table.kind == .table else { return nil }
-        let secrets = table.requirements.filter { $0.namespace == .secret }.map {
-            (PinnedObjects.parameter($0.name), $0.name)
-        }
-        let context = BindingContext(
-            catalog: Catalog(),
-            resolver: DeclaredTables(stored: StoredScope(self)),
-            identifiers: PlanIdentifiers(),
-            parameters: Dictionary(secrets) { $1 },
-            nowMicroseconds: 0
-        )
-        return try context.storedTable(Name(table.key.name, at: 0..<0), isWritten: false)?.external
     }
 }

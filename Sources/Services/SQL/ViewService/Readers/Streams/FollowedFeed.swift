@@ -12,12 +12,15 @@ final class FollowedFeed: ViewFeed {
         var state = ViewFeedState()
         var wake: (@Sendable () -> Void)?
         var warnedAt = Duration.zero
-        var generation: String?
+
+        /// The reason why the newest checkpoint of a capture is not passed on.
+        var obstacle: String?
     }
 
     private let view: StoredObject
     private let readers: ViewReaders
     private let shared = Mutex(Shared())
+    private let wakeup: Wakeup
 
     /// The interval at which the view's warnings are checked, and the longest wait for a change.
     private static let warningInterval = Duration.seconds(1)
@@ -31,51 +34,84 @@ final class FollowedFeed: ViewFeed {
 
     /// Takes over a view that is being followed.
     init(_ view: StoredObject, _ readers: ViewReaders) throws {
-        (self.view, self.readers) = (view, readers)
+        (self.view, self.readers, self.wakeup) = (view, readers, readers.follower.listen())
         try DetachedThread.start(name: "weir-feed") {
             var checkedAt = Duration.zero
-            try? readers.follower.wait(QueryCancellation(), pause: Self.pauseMilliseconds) { () -> Void? in
+            while true {
                 self.publishVersion()
-                if readers.follower.clock.now - checkedAt >= Self.warningInterval || self.state.warning != nil {
+                let (pause, lagging) = readers.inputs.advance()
+                self.wakeReader()
+                readers.hurryJobs(of: lagging.map(\.view))
+                if readers.follower.clock.now - checkedAt >= Self.warningInterval
+                    || self.shared.withLock({ $0.state.warning != nil })
+                {
                     checkedAt = readers.follower.clock.now
                     self.publishWarning()
                 }
-                return nil
+                self.wakeup.wait(milliseconds: min(pause, Self.pauseMilliseconds))
             }
         }
     }
 
-    var state: ViewFeedState { self.shared.withLock { $0.state } }
+    var inputs: any StreamInputs { self.readers.inputs }
+    var title: String { self.view.isCapture ? "the capture of the database" : self.view.title }
+
+    func state(after checkpoint: Int64) -> ViewFeedState {
+        var state: ViewFeedState = self.readers.inputs.state(of: self, after: checkpoint)
+        self.shared.withLock { shared in
+            (state.isDropped, state.rowError) = (shared.state.isDropped, shared.state.rowError)
+            state.warning = shared.state.warning ?? shared.obstacle
+        }
+        return state
+    }
+
     func observe(_ wake: @escaping @Sendable () -> Void) { self.shared.withLock { $0.wake = wake } }
-    func hurry() { _ = self.readers.follower.requestRound() }
+    func wakeReader() { self.shared.withLock { $0.wake }?() }
+
+    /// Makes the feed's thread examine the inputs again.
+    func poke() { self.wakeup.signal() }
+
+    func hurry() {
+        self.readers.inputs.hurry()
+        _ = self.readers.follower.requestRound()
+    }
 
     private func publishVersion() {
         let (known, round, contactAt) = self.readers.follower.state.withLock {
             ($0.views[self.view.oid], $0.finishedRound, $0.contactAt)
         }
         guard let followed = known, followed.firstRound <= round else { return }
-        let wake = self.shared.withLock { shared in
+        self.shared.withLock { shared in
             shared.state.isDropped = followed.object == nil
-            guard let served = followed.served else { return shared.wake }
-            shared.state.rowError = served.rowError.map {
+            shared.state.rowError = followed.served?.rowError.map {
                 "the materialized view '\(self.view.name)' has failed: \($0)"
             }
-            guard served.rowError == nil else {
-                shared.state.warning = shared.state.warning ?? shared.state.rowError
-                return shared.wake
-            }
-            // An idle view takes checkpoints too, whereas readers must acknowledge a new generation even if it is empty.
-            if exchange(&shared.generation, with: served.generation) != served.generation
-                || !served.versions.elementsEqual(shared.state.versions, by: { $0.isSame(as: $1) })
-            {
-                (shared.state.versions, shared.state.number) = (served.versions, shared.state.number + 1)
-            }
-            if !followed.isBehind, followed.problem == nil, followed.job?.id == served.job {
-                shared.state.confirmedAt = contactAt
-            }
-            return shared.wake
+            shared.state.warning = shared.state.warning ?? shared.state.rowError
         }
-        wake?()
+        guard let served = followed.served, served.rowError == nil, let versions = self.select(served.versions) else {
+            return
+        }
+        var version: SourceVersion = served.version
+        if self.view.isCapture { version.origins[self.view.oid]?.read = Set(versions.map(\.number)) }
+        let isNewest: Bool = !followed.isBehind && followed.problem == nil && followed.job?.id == served.job
+        let rows = FollowedInputs.Rows(
+            generation: served.generation,
+            versions: versions,
+            confirmedAt: isNewest ? contactAt : nil
+        )
+        self.readers.inputs.add(rows, version, from: self)
+    }
+
+    /// Returns the newest copy of each table that the stream reads, or nil unless a capture has all of them.
+    private func select(_ versions: [ViewVersion]) -> [ViewVersion]? {
+        guard self.view.isCapture else { return versions }
+        guard let needs = self.readers.inputs.tables else { return nil }
+        let found: [ViewVersion?] = needs.map { need in versions.last { $0.part?.serves(need) == true } }
+        let obstacle: String? = found.firstIndex { $0 == nil }.map {
+            "the capture of the database lacks '\(needs[$0].table)' or some of its columns, until the next snapshot"
+        }
+        self.shared.withLock { $0.obstacle = obstacle }
+        return obstacle == nil ? found.compactMap(\.self) : nil
     }
 
     private func publishWarning() {

@@ -1,23 +1,25 @@
+internal import CatalogCore
+
 /// The materialized views that a stream must compute itself, so that it sees one version of each of its ancestors.
 ///
 /// Two views commit their checkpoints independently. If both follow the same view or database, a stream that read them
 /// could see a transaction in one and not in the other.
-package struct InputPaths {
+struct InputPaths {
     private enum Input: Hashable {
         case view(ObjectKey)
         case database(String)
     }
 
     /// The views whose queries the stream runs in place of reading their rows.
-    package private(set) var expanded: [ObjectKey] = []
+    private(set) var expanded: [ObjectKey] = []
 
     /// A view that shares an ancestor with another input, and cannot be expanded.
-    package private(set) var obstacle: StoredObject?
+    private(set) var obstacle: StoredObject?
 
     /// Examines the objects that a query names; `database` returns the transaction log of a table, if it has one.
     ///
     /// The views in `kept` are read even if they share an ancestor.
-    package init(
+    init(
         of keys: [ObjectKey],
         in catalog: CatalogState,
         keeping kept: Set<ObjectKey> = [],

@@ -1,0 +1,33 @@
+internal import CatalogCore
+internal import JobsCore
+
+/// The earlier snapshots of a view, which a process keeps while statements read it together with related views.
+struct SnapshotHistory {
+    struct Entry {
+        let served: ServedSnapshot
+        let supersededAt: Duration
+    }
+
+    /// The time after such a statement for which further snapshots are kept.
+    static let keepingTime = Duration.seconds(60)
+
+    var entries: [Entry] = []
+    var keptUntil = Duration.zero
+
+    /// The time at which a `REPEATABLE READ` transaction last read the view.
+    var heldAt: Duration?
+
+    mutating func add(_ old: ServedSnapshot?, before new: ServedSnapshot) {
+        guard let old, old.rowError == nil, old.fields == new.fields, new.loadedAt < self.keptUntil else {
+            return self.entries = []
+        }
+        let all: [Entry] = self.entries + [Entry(served: old, supersededAt: new.loadedAt)]
+        let times: [Int64] = all.map(\.served.version.time) + [new.version.time]
+        self.entries = CommonVersion.retained(of: times).dropLast().map { all[$0] }
+    }
+
+    /// Returns the earlier snapshots that were still the newest after the given time, from the oldest.
+    func snapshots(after time: Duration) -> [ServedSnapshot] {
+        self.entries.filter { $0.supersededAt > time && !$0.served.snapshots.isEmpty }.map(\.served)
+    }
+}
