@@ -154,6 +154,9 @@ final class Life {
                     broker.expire("in", partition: partition, before: position)
                 }
             }
+        case .loseSlot where self.world.plan.shape == .views && random.next(in: 0..<2) == 0:
+            let table: String = random.pick(Feed.tables)
+            self.world.database.change { $0.rewrite(table) }
         case .loseSlot: self.world.database.change { for slot in $0.slots.keys { $0.dropSlot(slot) } }
         case .moveOutput:
             self.world.bucket.change { bucket in

@@ -17,6 +17,9 @@ final class Views: Pipeline {
     private var seenBursts: [String: Int] = [:]
 
     private static let names = ["bottom", "top"]
+
+    /// A query that has each key once if both views have the same version.
+    private static let bothViews = "SELECT k, n, s FROM bottom UNION SELECT k, n, s FROM top"
     private static let topic = "(id BIGINT, k TEXT) WITH (connector = 'model-topic', topic = 'in', format = 'json')"
 
     init(_ life: Life) {
@@ -75,7 +78,13 @@ final class Views: Pipeline {
             )
         case .rebuild: self.cluster.execute("ALTER MATERIALIZED VIEW \(name) REBUILD", seconds: seconds)
         case .addView:
-            self.cluster.execute(self.definition(of: "extra"), seconds: seconds)
+            let create = "CREATE OR REPLACE MATERIALIZED VIEW extra AS "
+            var statements: [String] = [self.definition(of: "extra"), create + Self.bothViews]
+            // This view has the same rows, but makes the capture copy one of its tables again.
+            if self.world.plan.source == .database {
+                statements.append(create + "FROM bottom WHERE k <> coalesce((SELECT max(v + w)::TEXT FROM a), '')")
+            }
+            self.cluster.execute(random.pick(statements), seconds: seconds)
             _ = self.read("extra")
             self.cluster.execute("DROP MATERIALIZED VIEW IF EXISTS extra", seconds: seconds)
         case .refresh:
@@ -109,7 +118,15 @@ final class Views: Pipeline {
         return answer
     }
 
+    private func readBothViews() {
+        guard let answer = self.cluster.query(Self.bothViews), let rows = answer.rows, !self.life.hasEnded,
+            answer.notices?.isEmpty != false, Set(rows.map(\.key)).count != rows.count
+        else { return }
+        self.world.violate("a query of related views sees one version, or warns", rows.json)
+    }
+
     func observe() {
+        if self.world.kernel.scheduler.random.next(in: 0..<4) == 0 { return self.readBothViews() }
         let (name, node) = (self.world.kernel.scheduler.random.pick(Self.names), self.cluster.address)
         let server = { self.life.hosts.processes("sql-process").last { $0.machine.host == node.host }?.id }
         let before = server()
