@@ -178,6 +178,7 @@ bench-views: build test-broker ## Compare a materialized view with PostgreSQL's 
 	@scripts/setup --sql-clients
 	scripts/bench-layers $(WEIR) --filter '$(FILTER)'
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
+	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)'
 
 check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
 	@scripts/setup --sql-clients
@@ -339,7 +340,7 @@ verify-unit: test-broker build-tests build-released
 verify-upgrade: build build-released
 	scripts/upgrade-cluster $(RELEASED) $(WEIR) --catalog
 	scripts/upgrade-cluster $(RELEASED) $(WEIR) --secured --actors
-	WEIR_RELEASED=$(RELEASED) $(LONG_TESTS) -k LargeCluster.test_released
+	WEIR_RELEASED=$(RELEASED) $(LONG_TESTS) -k LargeCluster.test_released -k test_released_versions.Upgrade
 
 # Timings vary between machines, so only a threefold miss fails.
 verify-view-goals: build test-broker
@@ -465,7 +466,8 @@ verify-part-view-failures:
 	$(LONG_TESTS) -k test_views.LongViews -k test_a_result_of_very_wide_rows -k test_ten_jobs_with
 
 verify-part-view-sources:
-	$(LONG_TESTS) -k LongViewsOfSources -k test_view_layers.RandomGraphs -k when_its_column_returns -k test_thirty_views
+	$(LONG_TESTS) -k LongViewsOfSources -k test_view_layers.RandomGraphs -k when_its_column_returns -k test_thirty_views \
+		-k why_a_table_cannot_be_copied
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1
