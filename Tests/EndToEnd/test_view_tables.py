@@ -122,6 +122,16 @@ class Failures(WithTwoViews):
         self.fails("sum_b", "does not exist")
         self.assert_a_continues()
 
+    def test_a_refresh_resumes_a_view_whose_table_has_returned(self):
+        self.server.sql("DROP TABLE b")
+        self.fails("sum_b", "does not exist")
+        self.refuses("REFRESH MATERIALIZED VIEW sum_b", "55000", "does not exist")
+        self.fails("sum_b", "does not exist")
+
+        self.server.sql("CREATE TABLE b (LIKE a INCLUDING ALL); INSERT INTO b VALUES (5, 6)")
+
+        self.assertEqual(self.fresh("sum_b"), [(6,)])
+
     def test_a_replaced_table_is_copied_again(self):
         self.server.sql("DROP TABLE b; CREATE TABLE b (LIKE a INCLUDING ALL); INSERT INTO b VALUES (5, 6)")
 

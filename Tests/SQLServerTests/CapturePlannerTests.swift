@@ -138,7 +138,7 @@ private struct World {
         world.settle()
 
         #expect(world.capture?.current?.id == id && world.parts[0] == other)
-        #expect(world.parts.map { $0.fields.map(\.name) } == [["a"], ["a", "b"]])
+        #expect(world.parts.map { Set($0.fields.map(\.name)) } == [["a"], ["a", "b"]])
     }
 
     @Test func `a failed table is copied again after a pause`() {

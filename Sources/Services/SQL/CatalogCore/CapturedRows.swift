@@ -137,11 +137,18 @@ extension CatalogState {
 
     /// Returns the generations that read from a capture, from the oldest to the newest.
     package func readers(ofCapture name: String) -> [(view: StoredObject, generation: Generation)] {
-        self.materializedViews.filter { !$0.isCapture }.flatMap { view in
-            [view.current, view.pending].compactMap(\.self).filter { $0.capture?.name == name && !$0.hasFailed }.map {
-                (view, $0)
+        var found: [(view: StoredObject, generation: Generation)] = []
+        for view in self.materializedViews where !view.isCapture {
+            for case let generation? in [view.current, view.pending]
+            where generation.capture?.name == name && !generation.hasFailed {
+                found.append((view, generation))
             }
-        }.sorted { ($0.generation.createdAt, $0.generation.id) < ($1.generation.createdAt, $1.generation.id) }
+        }
+        // The definitions are large, so only their keys are sorted.
+        let keys: [(Int64, String, Int)] = found.indices.map {
+            (found[$0].generation.createdAt, found[$0].generation.id, $0)
+        }
+        return keys.sorted(by: <).map { found[$0.2] }
     }
 
     /// The names of the captures that exist or are needed.

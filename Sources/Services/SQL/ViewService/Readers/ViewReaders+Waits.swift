@@ -64,6 +64,7 @@ extension ViewReaders {
         var first: [String?]?
         var isHurried = false
         var hurriedTables: Set<Int>?
+        var readmittedRound: UInt64?
         var started: (view: StoredObject, generation: String)?
         var request: (job: UInt64, token: UInt64, round: UInt64)?
         try self.watch(view, cancellation, report) { object throws(QueryError) in
@@ -71,9 +72,7 @@ extension ViewReaders {
             if object.isCapture, self.needsSnapshot(object) {
                 return try self.awaitSnapshot(of: object, since: view, &isHurried)
             }
-            if let exclusion = current.exclusion {
-                throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(exclusion)")
-            }
+            if try self.awaitsAdmission(of: current, view, &readmittedRound) { return current }
             if try self.awaitsTables(of: current, view, &hurriedTables) { return current }
             if current.isStreaming { return try self.catchUp(current, of: view, &request) ? nil : current }
             // A build in progress may have read its input too early, but any later one will do.
@@ -164,6 +163,26 @@ extension ViewReaders {
         let checkpoint = job.checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }
         guard let checkpoint, checkpoint.isReady, checkpoint.token >= asked.token else { return job.state == .finished }
         if let error = checkpoint.rowError { throw .failedRow(of: view, error) }
+        return true
+    }
+
+    /// Lets a capture try the tables of an excluded view once more, and returns whether the outcome is still unknown.
+    private func awaitsAdmission(
+        of generation: Generation,
+        _ view: StoredObject,
+        _ readmittedRound: inout UInt64?
+    ) throws(QueryError) -> Bool {
+        guard let exclusion = generation.exclusion else { return false }
+        let (catalog, round) = self.follower.state.withLock { ($0.catalog, $0.finishedRound) }
+        // Unless its tables are separate, the attempt could stop the capture's other readers.
+        if readmittedRound == nil, catalog?.capture(of: generation)?.current?.capture?.hasSeparateTables == true {
+            try self.store.update { $0.annotate(generation.id, of: view.key, Generation.exclusionNote, nil) }
+            readmittedRound = self.follower.requestRound()
+        }
+        // The generation may have been read before the round.
+        guard round <= readmittedRound ?? 0, readmittedRound != nil else {
+            throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(exclusion)")
+        }
         return true
     }
 
