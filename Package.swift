@@ -460,7 +460,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars", "TableKit", "CatalogCore", "Columns",
-            "JobManagement", "ViewService", "MemoryShare", "Locks",
+            "JobManagement", "ViewService", "MemoryShare", "Locks", "SimulationSwitch",
         ]
     ),
     target(
@@ -808,7 +808,7 @@ let testTargets: [Target] = [
         "StorageTests",
         [
             "CoreTypes", "ConnectorKit", "Engine", "EngineTestKit", "Environment", "JobPlan", "Platform", "Storage",
-            "WireFormat", "SeedKit", "JobsCore",
+            "WireFormat", "SeedKit", "JobsCore", "Pieces",
         ]
     ),
     tests(

@@ -55,6 +55,20 @@ class Queries(WithSums):
 
         self.assert_equal_pairs(lambda: self.sql.query("FROM sum_a, sum_b"))
 
+    def test_a_query_keeps_its_common_version_while_one_table_waits_for_a_snapshot(self):
+        self.sums()
+        self.server.sql("CREATE TABLE work (id int)")
+        blocker = self.enterContext(pgwire.Connection(self.server.port, user="postgres", database="postgres"))
+        with self.load():
+            rows = self.collect(lambda: self.sql.query("FROM sum_a, sum_b"))
+            blocker.run("BEGIN; INSERT INTO work VALUES (1)")
+
+            self.server.sql("ALTER TABLE b ALTER v TYPE int USING v + 0")
+            while sum("has not caught up" in str(notice) for notice in self.sql.notices) < 2:
+                rows += self.sql.query("FROM sum_a, sum_b")
+
+        self.assertEqual([row for row in rows if row[0] != row[1]], [])
+
     def test_a_query_does_not_wait_for_the_interval_of_a_view(self):
         self.sums(slow="1 h")
 

@@ -283,12 +283,12 @@ class LongViews(WithViews):
         self.sql.run("DROP MATERIALIZED VIEW waiting")
         self.until(lambda: not nodes.workers_of(self.nodes), "the workers end")
 
-    def test_eight_views_share_a_slot(self):
+    def test_thirty_two_views_share_a_slot(self):
         self.start("--slots", "1")
         self.follow("shared", (1, 2))
-        for number in range(8):
+        for number in range(32):
             self.sql.run(f"CREATE MATERIALIZED VIEW v{number} AS SELECT k FROM shared")
-        self.refuses("CREATE MATERIALIZED VIEW v8 AS SELECT k FROM shared", "53000", "--slots")
+        self.refuses("CREATE MATERIALIZED VIEW v32 AS SELECT k FROM shared", "53000", "--slots")
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW v0 AS SELECT v FROM shared")
         self.assertEqual(self.sql.value("TABLE v0"), "2")
 

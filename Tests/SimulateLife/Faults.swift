@@ -36,6 +36,8 @@ final class Faults {
             let isWorker = ["worker", "run"].contains(process.arguments[0])
             process.preemption = isWorker && self.slowCount > 0 ? self.slow : self.usual
             guard process.arguments[0] == "worker" else { return }
+            // The views of a simulation are too small to link their inputs otherwise.
+            if process.id % 2 == 0 { process.variables["WEIR_VIEW_COPY_BYTES"] = "0" }
             self.world.note("\(process) starts\(process.runsProgram ? " a program" : "")")
             if process.omitsSections { self.world.reached.insert("old formats") }
             if process.omitsSections, !hosts.isMixed {
@@ -173,7 +175,7 @@ final class Faults {
 
 extension SimulatedProcess {
     /// Whether the process evaluates a program, instead of running some subtasks of another process.
-    var runsProgram: Bool { self.arguments.contains("--state") }
+    var runsProgram: Bool { self.arguments.contains("--state") || self.arguments.contains("--shared") }
 
     var omitsSections: Bool { self.arguments.contains("--without-sections") }
 }

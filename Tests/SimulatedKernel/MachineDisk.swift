@@ -94,6 +94,13 @@ package final class MachineDisk: Disk, @unchecked Sendable {
         parent.entries?[name] = inode
     }
 
+    package func link(_ path: String, to newPath: String) throws(EnvironmentError) {
+        self.scheduler?.preempt()
+        let (inode, (parent, name)) = (try self.existing(path, to: "link"), try self.place(of: newPath, to: "link"))
+        guard parent.entries?[name] == nil else { throw .system("link '\(newPath)'", code: EEXIST) }
+        parent.entries?[name] = inode
+    }
+
     package func remove(_ path: String) throws(EnvironmentError) {
         self.scheduler?.preempt()
         guard try self.existing(path, to: "remove").entries?.isEmpty != false else {

@@ -46,7 +46,7 @@ package final class SimulatedProcess: CustomStringConvertible, @unchecked Sendab
     package internal(set) var results: [UInt8] = []
     package internal(set) var errors: [UInt8] = []
 
-    var variables: [String: String]
+    package var variables: [String: String]
     var frozenThreads: [ScheduledThread] = []
     var onTermination: (@Sendable (TerminationSignal) -> Void)?
 

@@ -22,6 +22,9 @@ public func fuzzMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if let event = try? ProgramEvent(input) {
         precondition((try? ProgramEvent(event.bytes)) == event, "an event from a program must round-trip")
     }
+    if let message = TenantMessage(input), input.count < TenantMessage.bytesLimit / 16 {
+        precondition(TenantMessage(message.bytes) == message, "a message about a shared process must round-trip")
+    }
     _ = try? ExchangeTrial.countFrames(in: input, piece: 1 + count % 100)
     if let values = try? options.decode(input) {
         precondition((try? options.encode(values)) != nil, "options that were read can be written")

@@ -24,6 +24,9 @@ package protocol Disk: Sendable {
     /// Renames a file, replacing any existing file at the new path.
     func rename(_ path: String, to newPath: String) throws(EnvironmentError)
 
+    /// Gives a file a further name, which must not exist yet.
+    func link(_ path: String, to newPath: String) throws(EnvironmentError)
+
     /// Removes a file or an empty directory.
     ///
     /// - Throws: `.notFound` if the path does not exist.
@@ -34,6 +37,12 @@ package protocol Disk: Sendable {
 
     /// Makes the creation, renaming and removal of a directory's entries durable.
     func synchronizeDirectory(_ path: String) throws(EnvironmentError)
+}
+
+extension Disk {
+    package func link(_ path: String, to newPath: String) throws(EnvironmentError) {
+        throw EnvironmentError("link '\(path)' to '\(newPath)'", reason: .notPermitted, detail: "the disk has no links")
+    }
 }
 
 /// An open file, which is closed when its last reference is released.

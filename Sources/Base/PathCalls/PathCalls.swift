@@ -41,6 +41,12 @@ package enum PathCalls {
         }
     }
 
+    package static func link(_ path: String, to newPath: String) -> Int32 {
+        unsafe self.pass(path, failure: -1) { old in
+            unsafe self.pass(newPath, failure: -1) { new in unsafe Glibc.link(old, new) }
+        }
+    }
+
     package static func access(_ path: String, _ mode: Int32) -> Int32 {
         unsafe self.pass(path, failure: -1) { unsafe faccessat(AT_FDCWD, $0, mode, AT_EACCESS) }
     }

@@ -6,11 +6,12 @@ internal import SimulationSwitch
 /// Isolation: any thread.
 package final class ExternalAddresses: Sendable {
     private static let process = ProcessLocal { ExternalAddresses() }
+    private static var current: ExternalAddresses { Tenant.current?.addresses ?? self.process.value }
     private static let limit = 16
     private let known = Mutex<[String]>([])
 
     /// The addresses, in the form `host:port`.
-    package static var all: [String] { self.process.value.known.withLock { $0 } }
+    package static var all: [String] { self.current.known.withLock { $0 } }
 
     /// Records an address, unless it means a different system on each machine.
     package static func note(_ address: String) {
@@ -18,6 +19,6 @@ package final class ExternalAddresses: Sendable {
             where: address.hasPrefix
         )
         guard !isLocal, !address.contains(where: \.isWhitespace) else { return }
-        self.process.value.known.withLock { if $0.count < self.limit, !$0.contains(address) { $0.append(address) } }
+        self.current.known.withLock { if $0.count < self.limit, !$0.contains(address) { $0.append(address) } }
     }
 }

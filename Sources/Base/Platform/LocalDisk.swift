@@ -83,6 +83,11 @@ package struct LocalDisk: Disk {
         guard PathCalls.rename(path, to: newPath) == 0 else { throw .last("rename '\(path)' to '\(newPath)'") }
     }
 
+    package func link(_ path: String, to newPath: String) throws(EnvironmentError) {
+        if let simulated { return try simulated.link(path, to: newPath) }
+        guard PathCalls.link(path, to: newPath) == 0 else { throw .last("link '\(path)' to '\(newPath)'") }
+    }
+
     package func remove(_ path: String) throws(EnvironmentError) {
         if let simulated { return try simulated.remove(path) }
         guard PathCalls.remove(path) == 0 else { throw .last("remove '\(path)'") }

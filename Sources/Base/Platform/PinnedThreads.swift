@@ -45,12 +45,15 @@ package struct PinnedThreads: ~Copyable {
         isLowPriority: Bool = false,
         body: @escaping @Sendable (_ index: Int) -> Void
     ) throws(EnvironmentError) {
+        let tenant: Tenant? = Tenant.current
+        let body: @Sendable (Int) -> Void = { index in Tenant.run(as: tenant) { body(index) } }
         if let system = OperatingSystem.simulated {
             self.threads = []
             self.simulatedJoins = (0..<count).map { index in system.startThread(name: name) { body(index) } }
             return
         }
-        let allowed = isPinned ? Processors.allowed() : []
+        // The first threads of all tenants would otherwise compete for one processor.
+        let allowed = isPinned && tenant == nil ? Processors.allowed() : []
         let processors = (Processors.quota() ?? .max) < allowed.count ? [] : allowed
         if !processors.isEmpty { _ = Self.unpinsOthers }
         // The threads may wait for each other, so either all of them must run or none. The gate blocks them until all
@@ -128,6 +131,7 @@ package enum DetachedThread {
         name: String,
         body: @escaping @Sendable () -> Void
     ) throws(EnvironmentError) {
+        let body: @Sendable () -> Void = { [tenant = Tenant.current] in Tenant.run(as: tenant, body) }
         guard OperatingSystem.simulated?.startThread(name: name, body) == nil else { return }
         let gate = StartGate()
         let start = ThreadStart(name: name, processor: nil, isLowPriority: false, gate: gate) {

@@ -43,6 +43,10 @@ package struct PrivateDisk: Disk {
         try self.disk.rename(path, to: newPath)
     }
 
+    package func link(_ path: String, to newPath: String) throws(EnvironmentError) {
+        try self.disk.link(path, to: newPath)
+    }
+
     package func remove(_ path: String) throws(EnvironmentError) { try self.disk.remove(path) }
 
     package func removeTree(_ path: String) { self.disk.removeTree(path) }

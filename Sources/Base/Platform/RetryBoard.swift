@@ -11,8 +11,8 @@ package final class RetryBoard: Sendable {
         var shownUntil = ContinuousClock.Instant.current
     }
 
-    /// The board of a process that runs one program, which is any process but a node.
-    package static var process: RetryBoard { self.boards.value }
+    /// The board of a process that runs one program, which is any process but a node, or that of a tenant.
+    package static var process: RetryBoard { Tenant.current?.retries ?? self.boards.value }
     private static let boards = ProcessLocal { RetryBoard() }
     private static let bound = TaskLocal<RetryBoard?>(wrappedValue: nil)
 

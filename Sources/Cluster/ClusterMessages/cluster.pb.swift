@@ -1079,6 +1079,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
     package var token: String = ""
     package var job: UInt64 = 0
     package var isProgram: Bool = false
+    package var mayShare: Bool = false
 
     package init() {}
 
@@ -1093,6 +1094,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
         case 58: self.token = try reader.readString()
         case 64: self.job = try reader.readVarint()
         case 72: self.isProgram = try reader.readVarint() != 0
+        case 80: self.mayShare = try reader.readVarint() != 0
         default: return false
         }
         return true
@@ -1108,6 +1110,7 @@ package struct Weir_Cluster_WorkerOrder: ProtobufMessage {
         if self.token != "" { writer.write(string: self.token, tag: 58) }
         if self.job != 0 { writer.write(varint: self.job, tag: 64) }
         if self.isProgram != false { writer.write(varint: self.isProgram ? 1 : 0, tag: 72) }
+        if self.mayShare != false { writer.write(varint: self.mayShare ? 1 : 0, tag: 80) }
     }
 }
 

@@ -1,5 +1,5 @@
 package import Columns
-internal import ConnectorKit
+package import ConnectorKit
 internal import CoreTypes
 package import SQLBinder
 internal import TableFormats
@@ -52,6 +52,10 @@ extension StreamFormats {
                 || options.isUnbounded
                     && (format == "json" || options.hasAddedFormat || FormatCatalog.isFollowedInBatches(format))
         )
+    }
+
+    package func resource(of reference: TableReference) throws(QueryError) -> ConnectorTraits.Resource {
+        try self.options(of: reference).connector.traits.resource
     }
 
     /// Returns the name of the log whose transactions change a table, or nil if its source has no transactions.

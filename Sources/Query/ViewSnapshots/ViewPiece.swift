@@ -1,3 +1,5 @@
+package import Pieces
+
 /// A format of a view's checkpoints, whose raw value starts the name of the summary.
 package enum ViewFormat: String, CaseIterable, Sendable {
     /// Each run is one piece and each page is one chunk, which every release can read.
@@ -45,6 +47,9 @@ package struct ViewPiece: Sendable {
     package let checkpoint: Int64
     package let index: Int
     package let rowCount: Int
+
+    /// The piece of another view that has these rows, if the piece belongs to a reader of that view.
+    package internal(set) var origin: PieceOrigin?
 
     /// The rows, if they have to be written.
     var content: (run: ViewRun, format: ViewFormat)?

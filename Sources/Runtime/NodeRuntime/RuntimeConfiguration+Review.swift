@@ -92,6 +92,7 @@ extension RuntimeConfiguration {
         if submission.isStreamingSQL {
             let found = self.findings(of: submission, isWanted: isWanted)
             var files = ProgramFiles(inputs: found.inputs.flatMap(\.parts), outputs: [])
+            files.canShareProcess = submission.isView && found.canShareProcess
             guard !submission.isView else { return files }
             files.streamOutputs = Self.directories(among: found.streamOutputs.flatMap(\.patterns))
             files.isIncomplete = found.failure != nil && files.streamOutputs.isEmpty && !files.inputs.isEmpty

@@ -22,6 +22,8 @@ package struct RowStatePiece: Sendable {
     package let content: (any FrozenRowState)?
     /// The stored pieces whose chunks precede the content in this piece.
     package let absorbed: [PieceChain.Link]
+    /// The stored piece of another job that has the same content, if there is one.
+    package var origin: PieceOrigin?
 
     package init(
         name: String,

@@ -1,4 +1,4 @@
-internal import Pieces
+package import Pieces
 
 /// The identifier of a state piece, which is the unit of incremental checkpointing.
 ///
@@ -67,6 +67,9 @@ package struct StatePiece: Sendable {
     ///
     /// They are the newest pieces with this name, and the checkpoint no longer lists them.
     package let absorbed: [PieceID]
+
+    /// The stored piece of another job that has the same content, whose blob is linked if it is on the same disk.
+    package var origin: PieceOrigin?
 
     /// Whether the piece must be written.
     package var isNew: Bool { self.content != nil || !self.absorbed.isEmpty }

@@ -12,6 +12,7 @@ import JobsCore
 import PathCalls
 import Platform
 import ProgramRuntime
+import WorkerService
 
 /// `weir node`, which runs a cluster node until it is stopped.
 struct NodeCommand: ToolCommand {
@@ -273,7 +274,7 @@ struct NodeCommand: ToolCommand {
     private var guardedPaths: [String] {
         let names = [
             "credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay",
-            MemoryBoard.fileName,
+            MemoryBoard.fileName, TenantMessage.folder,
         ]
         let state = names.map { "\(self.data)/\($0)" }
         let files = [self.httpKey, self.httpTokens, self.config, self.formation.clusterSecret].compactMap(\.self)

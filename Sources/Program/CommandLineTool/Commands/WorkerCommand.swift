@@ -23,7 +23,7 @@ struct WorkerCommand: ToolCommand {
     )
 
     @Option(help: "The address on which the job's manager listens.", transform: HostAddress.parse)
-    var manager: HostAddress
+    var manager: HostAddress?
 
     @Option(
         help:
@@ -36,7 +36,7 @@ struct WorkerCommand: ToolCommand {
     var listen = "127.0.0.1"
 
     @Option(help: "The index of the worker within the job, starting at 0.")
-    var place: Int
+    var place: Int?
 
     @Option(name: .customLong("life"), help: "The incarnation number of this worker, starting at 1.")
     var incarnation = 1
@@ -63,11 +63,17 @@ struct WorkerCommand: ToolCommand {
 
     @Flag(help: "Write checkpoints and messages that 0.5.0 can read.")
     var withoutSections = false
+
+    @Flag(help: "Run the small views that the parent node sends.")
+    var shared: Bool = false
+
     /// The nice value relative to the worker's node, whose heartbeats must not wait for busy workers.
     private static let nice: Int32 = 5
 
     func validate() throws {
-        guard self.place >= 0, self.incarnation >= 1 else {
+        guard !self.shared else { return }
+        guard self.manager != nil, let place else { throw ValidationError("--manager and --place are required") }
+        guard place >= 0, self.incarnation >= 1 else {
             throw ValidationError("--place must be at least 0, and --life at least 1")
         }
         guard self.token != nil || Self.inheritedToken != nil else {
@@ -85,7 +91,6 @@ struct WorkerCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        guard let token = self.token ?? Self.inheritedToken else { return .refused }
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
         if self.credentials != nil {
@@ -95,6 +100,8 @@ struct WorkerCommand: ToolCommand {
         if self.mixedCluster { CheckpointFormats.restrict() }
         if self.withoutSections { CheckpointFormats.omitSections() }
         if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }
+        if self.shared, let credentials { return self.runViews(of: credentials, console) }
+        guard let token = self.token ?? Self.inheritedToken, let manager, let place else { return .refused }
         let security: NodeTLS?
         do {
             security = try self.credentials.flatMap { directory throws(PeerRefusal) in
@@ -104,11 +111,11 @@ struct WorkerCommand: ToolCommand {
             console.note("error: \(error)")
             return .failed
         }
-        if let state { return self.runProgram(token, keeping: state, security, console) }
+        if let state { return self.runProgram(manager, token, keeping: state, security, console) }
         let session = WorkerSession(
-            identity: WorkerID(place: self.place, incarnation: self.incarnation),
+            identity: WorkerID(place: place, incarnation: self.incarnation),
             token: token,
-            manager: (self.manager.host, self.manager.port),
+            manager: (manager.host, manager.port),
             host: self.listen,
             security: security,
             disks: self.credentials.map { NodeDisks(nodeDirectory: $0) },
@@ -135,7 +142,7 @@ struct WorkerCommand: ToolCommand {
                     parameters: description.parameters
                 ).prepare(description)
             }
-            console.note("worker \(self.place): \(end)")
+            console.note("worker \(place): \(end)")
             return .done
         } catch {
             console.note("error: \(error)")
@@ -145,29 +152,45 @@ struct WorkerCommand: ToolCommand {
 }
 
 extension WorkerCommand {
+    /// Prepares the process for whole programs, and returns their configuration.
+    private func prepareForPrograms() -> RuntimeConfiguration {
+        // Nothing reads a worker's standard output, so redirect anything that streams print to the node's log.
+        ProcessRank.sendOutputToErrors()
+        var runtime = NodeCommand.runtime
+        runtime.backups = BackupOptions.inherited
+        return runtime
+    }
+
+    private func runViews(of directory: String, _ console: Console) -> CommandStatus {
+        do {
+            try SharedWorkerHost(nodeDirectory: directory, host: self.listen, runtime: self.prepareForPrograms()).run()
+        } catch {
+            console.note("error: \(error)")
+            return .failed
+        }
+        ProcessRank.endNow(code: 0)
+    }
+
     /// Runs a whole streaming program.
     private func runProgram(
+        _ manager: HostAddress,
         _ token: JobToken,
         keeping state: String,
         _ security: NodeTLS?,
         _ console: Console
     ) -> CommandStatus {
-        // Nothing reads a worker's standard output, so redirect anything that streams print to the node's log.
-        ProcessRank.sendOutputToErrors()
-        var runtime = NodeCommand.runtime
-        runtime.backups = BackupOptions.inherited
         let session = ProgramSession(
             stateDirectory: state,
             nodeDirectory: self.credentials,
             host: self.listen,
-            runtime: runtime,
+            runtime: self.prepareForPrograms(),
             echo: { console.note($0) }
         ) { reason in
             console.note("a worker is exiting: \(reason)")
             ProcessRank.endNow(code: 0)
         }
         session.run(
-            manager: (self.manager.host, self.manager.port),
+            manager: (manager.host, manager.port),
             token: token,
             incarnation: self.incarnation,
             security: security

@@ -63,6 +63,10 @@ package final class ProgramSession: Sendable {
     private let feed = StreamFeed()
     private let catchUps = CatchUpRequests()
     private let sampled = SampledStreams()
+    private let views: WorkerViews
+
+    /// The program's part of a shared process, or nil if the process ends with the program.
+    private let tenant: Tenant? = Tenant.current
 
     private static let progressMilliseconds: Int64 = 250
 
@@ -90,6 +94,7 @@ package final class ProgramSession: Sendable {
         self.stateDirectory = stateDirectory
         self.nodeDirectory = nodeDirectory
         self.disks = nodeDirectory.map { NodeDisks(nodeDirectory: $0) }
+        self.views = WorkerViews(nodeDirectory: nodeDirectory)
         self.host = host
         self.runtime = runtime
         self.report = ProgramReport(echo: echo)
@@ -112,24 +117,52 @@ package final class ProgramSession: Sendable {
         self.link.withLock { $0 = link }
         self.requested.connect { link.send($0) }
         self.feed.link.withLock { $0 = link }
+        self.tenant?.onEviction { self.interrupt() }
+        defer { if self.tenant != nil { self.release(link) } }
         link.connect()
-        let description = self.awaitDescription()
+        guard let description = self.awaitDescription() else { return }
         let isView = self.state.withLock { $0.isView }
         link.every(milliseconds: isView ? Self.viewProgressMilliseconds : Self.progressMilliseconds) {
-            self.reportProgress()
+            Tenant.run(as: self.tenant) { self.reportProgress() }
         }
         let (state, failure) = self.run(description, security)
+        guard !self.isEvicted else { return }
         let detail = self.report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
         if let notice = self.report.notice { link.send(.progress([], notices: [notice])) }
         link.finish(with: .ended(state, detail: detail))
     }
 
-    private func awaitDescription() -> ProgramDescription {
-        while true {
+    private var isEvicted: Bool { self.tenant?.isEvicted == true }
+
+    /// Ends the program of an evicted tenant without a final checkpoint.
+    private func interrupt() {
+        let program = self.state.withLock { state in
+            state.isStopRequested = true
+            for wakeup in state.waiting.values { wakeup.signal() }
+            return state.program
+        }
+        program?.cancel()
+        self.wakeup.signal()
+    }
+
+    /// Frees what would otherwise last until the end of the process.
+    private func release(_ link: ProgramLink) {
+        self.tenant?.onEviction(nil)
+        link.close()
+        self.views.close()
+        self.link.withLock { $0 = nil }
+        self.feed.link.withLock { $0 = nil }
+        self.requested.connect { _ in }
+        self.state.withLock { $0.program = nil }
+    }
+
+    private func awaitDescription() -> ProgramDescription? {
+        while !self.isEvicted {
             if let description = self.state.withLock({ $0.description }) { return description }
             self.wakeup.wait(milliseconds: Self.progressMilliseconds)
             if self.state.withLock({ $0.description == nil }) { self.reportProgress() }
         }
+        return nil
     }
 
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
@@ -161,7 +194,7 @@ package final class ProgramSession: Sendable {
 
     private func prepare(_ source: SourceFile, _ run: RunOptions, _ files: ClusterFiles?) -> (any RunnableProgram)? {
         let connectors = FileClusterScope.run(in: files) { self.runtime.connectors(run.parameters) }
-        let views = WorkerViews(nodeDirectory: self.nodeDirectory)
+        let views: WorkerViews = self.views
         guard JobSubmission.isSQL(name: source.name) else {
             var run = run
             run.viewFeeds = views.feed
@@ -253,7 +286,7 @@ package final class ProgramSession: Sendable {
 
     /// Waits until the manager has committed the checkpoint.
     ///
-    /// If the manager rejects it, this process exits instead.
+    /// If the manager rejects it, this process exits instead, or the tenant is evicted.
     private func agree(_ checkpoint: StreamCheckpoint, position: Int64) {
         let (stream, number, wakeup) = (checkpoint.stream, checkpoint.number, Wakeup())
         self.state.withLock { $0.waiting[stream] = wakeup }
@@ -261,7 +294,7 @@ package final class ProgramSession: Sendable {
         self.reportProgress(adding: .position(position, stream: stream))
         let plain = ProgramEvent.published(stream: stream, number: number, digest: checkpoint.digest)
         self.link.withLock { $0 }?.send(checkpoint.shares.isEmpty ? plain : .publishedShares(checkpoint))
-        while self.state.withLock({ ($0.stored[stream] ?? 0) < number }) { wakeup.wait() }
+        while self.state.withLock({ ($0.stored[stream] ?? 0) < number }), !self.isEvicted { wakeup.wait() }
     }
 
     // MARK: The transport's thread
@@ -298,6 +331,7 @@ package final class ProgramSession: Sendable {
 
     /// Reports the status of the streams; with a notice, the report waits for the checkpoint that follows it.
     private func reportProgress(adding notice: ProgramNotice? = nil) {
+        guard !self.isEvicted else { return }
         guard self.clock.now - self.state.withLock({ $0.lastContact }) < FailureTimeouts.workerLease else {
             return self.onEnd("the job's manager has stopped responding")
         }

@@ -6,6 +6,7 @@ internal import Expressions
 internal import FluentSyntax
 internal import JobPlan
 internal import Pieces
+internal import Platform
 package import QueryExecution
 internal import QueryPlan
 internal import StreamFormats
@@ -151,6 +152,7 @@ struct PlannedStreamQuery: PlannedStream {
         let lookups = try StreamLookups(self.lowered.query, resources) { plan, limit throws(QueryError) in
             try self.draft.rows(of: plan, resources, limitBytes: limit)
         }
+        Tenant.current?.reserve(Int64(lookups.byteCount))
         self.inputs?.begin(
             self.feeds,
             tables: self.capturedParts,

@@ -7,6 +7,7 @@ internal import FluentSyntax
 internal import JobManagement
 internal import Locks
 internal import Platform
+internal import SimulationSwitch
 internal import WorkerService
 
 /// Access to the transactional store, shared by the jobs of one program or one worker process.
@@ -129,10 +130,17 @@ package final class StoreRelay: Sendable {
         RelayedDataLog(send: self.sender(nodeDirectory: nodeDirectory, parameters: parameters))
     }
 
+    private final class Connection: Sendable {
+        let link = Mutex<ParentLink?>(nil)
+    }
+
+    private static let shared = ProcessLocal { Connection() }
+
     static func sender(nodeDirectory: String?, parameters: [String: String] = [:]) -> RelayedDataLog.Send {
-        let known = Mutex<ParentLink?>(nil)
+        // A link is never closed, so the tenants of a process use the same one.
+        let known: Connection = Tenant.current == nil ? Connection() : Self.shared.value
         return { request, receive in
-            let link = known.withLock { link in
+            let link = known.link.withLock { link in
                 link = link ?? Self.address(nodeDirectory, parameters).map { ParentLink($0) }
                 return link
             }

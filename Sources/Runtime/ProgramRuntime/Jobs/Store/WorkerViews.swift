@@ -2,32 +2,43 @@ internal import CatalogCore
 internal import Columns
 internal import DataService
 internal import Locks
+internal import Platform
 internal import QueryExecution
+internal import SimulationSwitch
 internal import ViewService
 
 /// The materialized views that a job reads through its node.
 final class WorkerViews: Sendable {
+    private final class Loaded: Sendable {
+        let readers = Mutex<ViewReaders?>(nil)
+    }
+
     /// The memory for the rows of the views, above which they spill.
     private static let memoryBytes = 64 << 20
 
+    /// The rows that all tenants of the process read.
+    private static let shared = ProcessLocal { Loaded() }
+
     private let nodeDirectory: String?
-    private let readers = Mutex<ViewReaders?>(nil)
-    private let feeds = Mutex<[Int: any ViewFeed]>([:])
+    private let loaded: Loaded = Tenant.current == nil ? Loaded() : WorkerViews.shared.value
+    private let feeds = Mutex<StreamFeeds?>(nil)
 
     init(nodeDirectory: String?) { self.nodeDirectory = nodeDirectory }
 
     private func connect() throws(QueryError) -> ViewReaders {
-        try self.readers.withLock { readers throws(QueryError) in
+        try self.loaded.readers.withLock { readers throws(QueryError) in
             let send = StoreRelay.sender(nodeDirectory: self.nodeDirectory)
             let catalog = ReplicatedCatalog(RelayedDataLog(send: send))
             readers =
                 readers
-                ?? (try? ViewReaders(
-                    catalog: catalog,
-                    toNode: send,
-                    memoryBytes: Self.memoryBytes,
-                    servesClients: false
-                ))
+                ?? Tenant.run(as: nil) {
+                    try? ViewReaders(
+                        catalog: catalog,
+                        toNode: send,
+                        memoryBytes: Self.memoryBytes,
+                        servesClients: false
+                    )
+                }
             guard let readers else { throw QueryError("insufficient-resources", "cannot start a thread") }
             return readers
         }
@@ -39,9 +50,12 @@ final class WorkerViews: Sendable {
 
     func feed(of view: StoredObject) throws(QueryError) -> any ViewFeed {
         try self.feeds.withLock { feeds throws(QueryError) in
-            let feed = if let known = feeds[view.oid] { known } else { try self.connect().feed(of: view) }
-            feeds[view.oid] = feed
-            return feed
+            let own: StreamFeeds = if let feeds { feeds } else { StreamFeeds(try self.connect()) }
+            feeds = own
+            return try own.feed(of: view)
         }
     }
+
+    /// Stops following the views.
+    func close() { self.feeds.withLock { $0.take() }?.close() }
 }

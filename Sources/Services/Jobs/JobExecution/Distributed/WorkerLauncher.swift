@@ -124,10 +124,27 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        var arguments = [
-            "worker", "--manager", "\(manager.host):\(manager.port)", "--listen", self.host,
+        let arguments: [String] = [
+            "--manager", "\(manager.host):\(manager.port)", "--listen", self.host,
             "--place", String(worker.place), "--life", String(worker.incarnation),
         ]
+        return try self.launch(arguments, variable: "\(ManagerAddress.tokenVariable)=\(manager.token.text)", onEnd)
+    }
+
+    /// Starts a process that runs the programs which it receives on the parent's socket with the given name.
+    package func launchShared(
+        socket: String,
+        onEnd: @escaping @Sendable (ProcessEnd) -> Void
+    ) throws(EnvironmentError) -> any LaunchedWorker {
+        try self.launch(["--shared", "--listen", self.host], variable: "\(TenantMessage.variable)=\(socket)", onEnd)
+    }
+
+    private func launch(
+        _ own: [String],
+        variable: String,
+        _ onEnd: @escaping @Sendable (ProcessEnd) -> Void
+    ) throws(EnvironmentError) -> any LaunchedWorker {
+        var arguments: [String] = ["worker"] + own
         if let credentials { arguments += ["--credentials", credentials] }
         if self.isClusterMixed { arguments.append("--mixed-cluster") }
         if self.omitsSections { arguments.append("--without-sections") }
@@ -137,7 +154,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         let process = try ChildProcess(
             ChildProcess.ownProgram,
             arguments: arguments,
-            variable: "\(ManagerAddress.tokenVariable)=\(manager.token.text)",
+            variable: variable,
             readsErrors: self.log != nil
         )
         let scratchDirectory = self.scratchDirectory

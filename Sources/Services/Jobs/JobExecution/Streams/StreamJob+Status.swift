@@ -29,6 +29,9 @@ extension StreamJob {
         self.reportLateRecords()
         self.stream.warnings.profile.sample()
         self.counters.taps.expire()
+        if let tenant, case let kept = self.counters.state {
+            tenant.note(stateBytes: Int64(kept.bytes) + kept.diskBytes)
+        }
         let (work, blocked) = (self.counters.subtasks, self.counters.blockedCounts(in: self.stream))
         let (records, watermark) = ((self.counters.inputRecords, self.outputRecords), self.counters.watermark)
         self.state.withLock {

@@ -83,6 +83,7 @@ package final class StreamJob: Sendable {
     let hasSeenFields = Atomic(false)
     let state = Mutex(State())
     let wakeup = Wakeup()
+    let tenant: Tenant? = Tenant.current
     let started = SystemMonotonicClock().now
 
     /// Prepares a run.
@@ -169,6 +170,7 @@ package final class StreamJob: Sendable {
     /// If it has a checkpoint store, it takes a final checkpoint first.
     package func cancel() {
         self.state.withLock { $0.isStopping = true }
+        if self.tenant?.isEvicted == true { self.fail(JobFailure(.permanent, message: "the stream has been stopped")) }
         self.wakeup.signal()
     }
 

@@ -95,7 +95,8 @@ extension StreamingOptions {
             let store = DiskCheckpointStore(disk: LocalDisk(), directory: path)
             options.store = store
             if let agree {
-                options.store = AgreedCheckpointStore(store) { manifest in
+                let isFenced: @Sendable () -> Bool = { [tenant = Tenant.current] in tenant?.isEvicted == true }
+                options.store = AgreedCheckpointStore(store, isFenced: isFenced) { manifest in
                     var checkpoint = StreamCheckpoint(
                         job: 0,
                         stream: name,

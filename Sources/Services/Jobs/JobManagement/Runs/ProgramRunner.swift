@@ -75,6 +75,9 @@ package struct ProgramFiles {
     /// Whether an input file could not be opened, so that the outputs are not known.
     package var isIncomplete: Bool = false
 
+    /// Whether the program is a view that can run in a worker process with others.
+    package var canShareProcess: Bool = false
+
     package init(inputs: [FilePatterns], outputs: [String]) {
         self.inputs = inputs
         self.outputs = outputs

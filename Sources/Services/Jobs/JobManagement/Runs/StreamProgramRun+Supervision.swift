@@ -44,3 +44,21 @@ extension ProgramRunner {
         return ConnectorCaller(warn: waiting, isCancelled: isCancelled).run(find)
     }
 }
+
+extension ProcessEnd {
+    /// Whether the job is not to blame, so that its restart is no failure.
+    var isMove: Bool {
+        switch self {
+        case .stoppedWithNode, .disturbed, .outgrown: true
+        case .unneeded, .suspected, .other: false
+        }
+    }
+
+    var loss: ProcessSharing.Loss? {
+        switch self {
+        case .disturbed: .disturbed
+        case .suspected, .outgrown: .unsuitable
+        case .unneeded, .stoppedWithNode, .other: nil
+        }
+    }
+}

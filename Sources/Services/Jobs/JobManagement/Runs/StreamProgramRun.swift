@@ -28,6 +28,7 @@ final class StreamProgramRun: ManagedRun {
         var workerCount: Int?
         var refreshToken: Int64 = 0
         var reports = StreamReports()
+        var sharing = ProcessSharing()
 
         /// The checkpoints whose log proposals failed and must be retried.
         var refused: [StreamCheckpoint] = []
@@ -130,35 +131,6 @@ final class StreamProgramRun: ManagedRun {
 
     // MARK: The run's thread
 
-    /// The state that only the run's thread accesses.
-    private struct RunState {
-        let epoch: UInt64
-        var supervisor: StreamSupervisor
-        var nodes: [ReplicaID] = []
-
-        /// The nodes on which the program may run.
-        var places: [ReplicaID] = []
-        var locality: StreamLocality
-        var avoided: [ReplicaID: NodeFault] = [:]
-        var worker: (any LaunchedWorker)?
-        var listener: ProgramListener?
-        var aliveAt: Int64 = 0
-        var isOver = false
-        var ending: RunEnding?
-        var spans: StreamRunSpans
-        var trial: ReplacementTrial?
-
-        /// The incarnation number of the latest worker.
-        ///
-        /// `sent` lists the requests that were sent to the worker, and is nil until the worker has connected.
-        var workerNumber = 0
-        var sent: [StreamRequest]?
-        var sentToken: Int64 = 0
-
-        /// The places of each stream's shares, as the worker knows them.
-        var placements: [String: StreamCheckpoint] = [:]
-    }
-
     func run() {
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
         guard let epoch = self.catalog.begin(self.job, by: self.workers, whileWanted: isWanted) else { return }
@@ -177,6 +149,7 @@ final class StreamProgramRun: ManagedRun {
         } waiting: { cause in
             self.state.withLock { $0.reports.note([], [.waiting(cause)]) }
         }
+        if files.canShareProcess { self.state.withLock { $0.sharing = ProcessSharing(of: job) } }
         var runState = RunState(
             epoch: epoch,
             supervisor: StreamSupervisor(
@@ -193,9 +166,7 @@ final class StreamProgramRun: ManagedRun {
         self.avoidNodes(&runState)
         while !runState.isOver, self.state.withLock({ !$0.isAbandoned }) {
             let now = Int64(self.clock.now / .milliseconds(1))
-            if .milliseconds(now - runState.aliveAt) >= FailureTimeouts.workerLease
-                - .milliseconds(Self.aliveMilliseconds)
-            {
+            if .milliseconds(now - runState.aliveAt + Self.aliveMilliseconds) >= FailureTimeouts.workerLease {
                 self.step(.lapsed(manager: self.workers.id, now: now), &runState)
             }
             self.step(.tick(now: now), &runState)
@@ -328,7 +299,10 @@ final class StreamProgramRun: ManagedRun {
         self.workers.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
         let fault = restart.detail.map { ProgramResult(json: $0)?.knownFault ?? .other } ?? .interrupted
-        self.catalog.note(restart.isFailure ? .failure : .move, because: reason, fault: fault, on: node, epoch) {
+        // Later runs would take a recorded loss of the worker as a reason to run alone.
+        let isFailure: Bool =
+            restart.isFailure && (restart.detail != nil || !self.state.withLock { $0.sharing.isShared })
+        self.catalog.note(isFailure ? .failure : .move, because: reason, fault: fault, on: node, epoch) {
             self.state.withLock { $0.unloggedReason = nil }
         }
     }
@@ -419,12 +393,14 @@ final class StreamProgramRun: ManagedRun {
         if self.workers.knowsTraces(node) {
             commands.insert(.trace(trace, place: "job-\(self.id) on node \(node)"), at: 0)
         }
+        let mayShare: Bool = self.state.withLock { $0.sharing.isShared }
         do {
             let listener = ProgramListener(
                 token: token,
                 incarnation: number,
                 firstCommands: commands,
-                security: try self.workers.security
+                security: try self.workers.security,
+                isShared: mayShare
             ) { self.take($0, incarnation: number, reply: $1) }
             runState.listener = listener
             self.samples?.connect(listener)
@@ -434,10 +410,15 @@ final class StreamProgramRun: ManagedRun {
                 of: self.id,
                 at: node,
                 isProgram: true,
+                mayShare: mayShare,
                 manager: ManagerAddress(host: self.workers.host, port: port, token: token)
             ) { end in
-                let isNodeLost = end == .stoppedWithNode || !self.workers.nodes.contains { $0.id == node }
-                self.enqueue(.workerEnded(incarnation: number, how: end.text, isNodeLost: isNodeLost))
+                let isNodeLost = end.isMove || !self.workers.nodes.contains { $0.id == node }
+                let leaves: Bool = self.state.withLock { state in
+                    end.loss.map { state.sharing.note($0, now: self.clock.milliseconds) } ?? false
+                }
+                let how: String = end.text + (leaves ? ", so the view now runs alone" : "")
+                self.enqueue(.workerEnded(incarnation: number, how: how, isNodeLost: isNodeLost))
             }
         } catch {
             self.enqueue(

@@ -186,6 +186,7 @@ final class StateKeeper: Sendable {
         of job: UInt64
     ) throws(CheckpointError) {
         var isHeld = store.holds(checkpoint.number, digest: checkpoint.digest)
+        if isHeld, !store.hasBlobs(of: checkpoint.number) { store.restoreLinks(of: checkpoint.number) }
         guard !isHeld || !store.hasBlobs(of: checkpoint.number) || store.hasDamagedCounts(of: checkpoint.number) else {
             return
         }

@@ -93,6 +93,7 @@ final class ClusterWorkers: Sendable {
     /// The epoch of the first run that this node has managed since it started.
     let firstEpoch = Mutex(UInt64.max)
     let memory: WorkerMemory
+    private let shared: SharedWorkers
     private let state = Mutex(State())
 
     /// A signal that a worker has exited.
@@ -108,6 +109,7 @@ final class ClusterWorkers: Sendable {
         self.node = node
         self.id = id
         self.host = node.configuration.listen.host
+        self.shared = SharedWorkers(directory: node.configuration.directory, host: self.host, logs, self.memory)
     }
 
     /// The TLS configuration from this node's current credentials, or nil if the cluster has no credentials.
@@ -256,6 +258,7 @@ final class ClusterWorkers: Sendable {
         on needs: NodeNeeds = NodeNeeds(),
         at target: ReplicaID?,
         isProgram: Bool = false,
+        mayShare: Bool = false,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) -> any LaunchedWorker {
@@ -269,7 +272,7 @@ final class ClusterWorkers: Sendable {
             order.port = manager.port
             order.token = manager.token.text
             order.job = job
-            order.isProgram = isProgram
+            (order.isProgram, order.mayShare) = (isProgram, mayShare)
             state.ordered[order.number] = CommandedWorker(order: order, needs: needs, node: target, onEnd: onEnd)
             return order.number
         }
@@ -359,10 +362,37 @@ final class ClusterWorkers: Sendable {
         guard !order.isEnd else { return self.end(worker, notify) }
         guard !known.isRunning, known.end == nil else { return notify(known.end) }
         guard let token = JobToken(order.token) else { return }
-        let address = ManagerAddress(host: order.host, port: order.port, token: token)
-        let id = WorkerID(place: order.place, incarnation: order.incarnation)
         let folder = "\(self.stateDirectory)/\(StateKeeper.folder(of: order.job))"
         let name = Self.name(of: order)
+        let finish: @Sendable (ProcessEnd) -> Void = { end in
+            let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
+            self.logs.note("\(name), \(end.text)", of: order.job)
+            self.noteEnd(of: worker, end)
+            notify(end)
+        }
+        let shares: Bool = order.mayShare && self.versions.hasSections && SharedWorkers.isSmall(folder)
+        do {
+            // Hold the lock until the process is registered, so that an immediate exit is handled after the
+            // registration.
+            try self.state.withLock { state throws(EnvironmentError) in
+                let tenant = shares ? self.shared.add(order, token: token, stateDirectory: folder, onEnd: finish) : nil
+                let process = if let tenant { tenant } else { try self.start(order, token, in: folder, onEnd: finish) }
+                self.logs.note("\(name), started as \(process.summary)", of: order.job)
+                state.running[worker] = (process, order)
+            }
+            notify(nil)
+        } catch {
+            finish(.other("could not be started: \(error)"))
+        }
+    }
+
+    /// Starts a process for one worker.
+    private func start(
+        _ order: WorkerProcessCommand,
+        _ token: JobToken,
+        in folder: String,
+        onEnd: @escaping @Sendable (ProcessEnd) -> Void
+    ) throws(EnvironmentError) -> any LaunchedWorker {
         var launcher = ChildWorkerLauncher(
             host: self.host,
             credentials: self.node.configuration.directory,
@@ -370,30 +400,21 @@ final class ClusterWorkers: Sendable {
             outputDirectory: order.isProgram ? nil : "\(folder)/shuffle",
             log: { self.logs.append($0, of: order.job) }
         )
-        let seat = self.memory.add(workerOf: order.job)
+        let seat = self.memory.add(workerOf: [order.job])
         (launcher.memorySeat, launcher.isClusterMixed) = (seat?.seat, order.isClusterMixed)
         launcher.omitsSections = !self.versions.hasSections
-        let finish: @Sendable (ProcessEnd) -> Void = { end in
-            if let seat { self.memory.remove(seat.number) }
-            self.noteEnd(of: worker, end)
-            notify(end)
-        }
+        let address = ManagerAddress(host: order.host, port: order.port, token: token)
         do {
-            // Hold the lock until the process is registered, so that an immediate exit is handled after the
-            // registration.
-            try self.state.withLock { state throws(EnvironmentError) in
-                let process = try launcher.launch(id, manager: address) { end in
-                    let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
-                    self.logs.note("\(name), \(end.text)", of: order.job)
-                    finish(end)
-                }
-                if let seat { self.memory.note(process: process.identifier, of: seat.number) }
-                self.logs.note("\(name), started as \(process.summary)", of: order.job)
-                state.running[worker] = (process, order)
+            let id = WorkerID(place: order.place, incarnation: order.incarnation)
+            let process = try launcher.launch(id, manager: address) { end in
+                if let seat { self.memory.remove(seat.number) }
+                onEnd(end)
             }
-            notify(nil)
+            if let seat { self.memory.note(process: process.identifier, of: seat.number) }
+            return process
         } catch {
-            finish(.other("could not be started: \(error)"))
+            if let seat { self.memory.remove(seat.number) }
+            throw error
         }
     }
 

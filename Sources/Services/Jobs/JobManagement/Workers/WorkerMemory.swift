@@ -39,7 +39,7 @@ final class WorkerMemory: Sendable {
         var division = MemoryDivision(budgetBytes: AvailableMemory.budgetBytes, plannedBytes: AvailableMemory.jobBytes)
 
         /// The workers by a number that is never reused.
-        var workers: [Int: (job: UInt64, seat: Int, process: Int32?)] = [:]
+        var workers: [Int: (jobs: [UInt64], seat: Int, process: Int32?)] = [:]
         var lastNumber = 0
         var report: NodeMemory?
         var isStopped = false
@@ -83,7 +83,7 @@ final class WorkerMemory: Sendable {
     var report: NodeMemory? { self.state.withLock { $0.report } }
 
     /// Makes room for a worker that is about to start, and returns its number and its seat on the board.
-    func add(workerOf job: UInt64) -> (number: Int, seat: Int?)? {
+    func add(workerOf jobs: [UInt64]) -> (number: Int, seat: Int?)? {
         defer { self.wakeup.signal() }
         return self.state.withLock { state in
             let taken = Set(state.workers.values.map(\.seat))
@@ -93,13 +93,19 @@ final class WorkerMemory: Sendable {
             self.openBoard(&state)
             state.words?[MemoryBoard.place(of: .isFixed, seat: seat)] = 0
             state.lastNumber += 1
-            state.workers[state.lastNumber] = (job, seat, nil)
+            state.workers[state.lastNumber] = (jobs, seat, nil)
             _ = self.measure(&state)
             return (state.lastNumber, state.words == nil ? nil : seat)
         }
     }
 
     func note(process: Int32?, of number: Int) { self.state.withLock { $0.workers[number]?.process = process } }
+
+    /// Replaces the jobs of a process that several views share.
+    func note(jobs: [UInt64], of number: Int) {
+        self.state.withLock { $0.workers[number]?.jobs = jobs }
+        self.wakeup.signal()
+    }
 
     func remove(_ number: Int) {
         self.state.withLock { $0.workers[number] = nil }
@@ -119,7 +125,7 @@ final class WorkerMemory: Sendable {
         let workers = state.workers.sorted { $0.key < $1.key }.map { number, worker in
             let usedBytes = worker.process.map(Self.usedBytes) ?? 0
             let isFixed = words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1
-            return (number: number, job: worker.job, seat: worker.seat, usedBytes: usedBytes, isFixed: isFixed)
+            return (number: number, jobs: worker.jobs, seat: worker.seat, usedBytes: usedBytes, isFixed: isFixed)
         }
         // The only other child that lasts is the SQL process.
         let children = ChildProcess.identifiers.subtracting(state.workers.values.compactMap(\.process))
@@ -131,7 +137,14 @@ final class WorkerMemory: Sendable {
             ),
         ]
         let decision = state.division.step(
-            workers.map { MemoryDivision.Sample(id: $0.number, usedBytes: $0.usedBytes, isFixed: $0.isFixed) },
+            workers.map {
+                MemoryDivision.Sample(
+                    id: $0.number,
+                    usedBytes: $0.usedBytes,
+                    isFixed: $0.isFixed,
+                    jobCount: $0.jobs.count
+                )
+            },
             otherBytes: holders[0].usedBytes + holders[1].usedBytes,
             now: SystemMonotonicClock().now
         )
@@ -141,9 +154,14 @@ final class WorkerMemory: Sendable {
             // Every write makes the kernel write the page to the disk.
             if words?[place] != part { words?[place] = part }
         }
-        for (job, own) in Dictionary(grouping: workers, by: \.job).sorted(by: { $0.key < $1.key }) {
-            let shareBytes = own.contains(where: \.isFixed) ? nil : decision.shareBytes * Int64(own.count)
-            let usedBytes = own.reduce(0) { $0 + $1.usedBytes }
+        // The jobs that share a process are charged equally.
+        let parts = workers.flatMap { worker in
+            worker.jobs.map { (job: $0, worker: worker, count: Int64(worker.jobs.count)) }
+        }
+        for (job, own) in Dictionary(grouping: parts, by: \.job).sorted(by: { $0.key < $1.key }) {
+            let isFixed: Bool = own.contains(where: \.worker.isFixed)
+            let shareBytes: Int64? = isFixed ? nil : own.reduce(0) { $0 + decision.shareBytes / $1.count }
+            let usedBytes: Int64 = own.reduce(0) { $0 + $1.worker.usedBytes / $1.count }
             holders.append(NodeMemory.Holder(name: JobName.text(of: job), usedBytes: usedBytes, shareBytes: shareBytes))
         }
         let budgetBytes = AvailableMemory.budgetBytes

@@ -31,6 +31,9 @@ struct WorkerProcessCommand: Hashable, Sendable {
     /// Whether the worker runs the job's entire program instead of subtasks.
     var isProgram = false
 
+    /// Whether the program may run in a process with others.
+    var mayShare: Bool = false
+
     /// Whether some node runs an earlier release, as the node that receives the command knows; it is not sent.
     var isClusterMixed = false
 
@@ -83,6 +86,7 @@ extension WorkerProcessCommand {
         self.token = order.token
         self.job = order.job
         self.isProgram = order.isProgram
+        self.mayShare = order.mayShare
     }
 
     fileprivate var message: Weir_Cluster_WorkerOrder {
@@ -96,6 +100,7 @@ extension WorkerProcessCommand {
             $0.token = self.token
             $0.job = self.job
             $0.isProgram = self.isProgram
+            $0.mayShare = self.mayShare
         }
     }
 }

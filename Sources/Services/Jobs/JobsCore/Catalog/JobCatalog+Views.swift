@@ -207,7 +207,7 @@ extension StreamSupervisor.CopyCommand {
 
 extension SlotQueue {
     /// The number of running views that share one slot, because most views are idle most of the time.
-    package static let viewsPerSlot = 8
+    package static let viewsPerSlot = 32
 }
 
 extension GenerationJob {

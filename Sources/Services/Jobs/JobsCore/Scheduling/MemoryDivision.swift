@@ -11,8 +11,11 @@ package struct MemoryDivision: Sendable {
         /// Whether the worker's job has an explicit limit.
         let isFixed: Bool
 
-        package init(id: Int, usedBytes: Int64, isFixed: Bool = false) {
-            (self.id, self.usedBytes, self.isFixed) = (id, usedBytes, isFixed)
+        /// The number of jobs in the process, each of which plans with the memory of a whole worker.
+        let jobCount: Int
+
+        package init(id: Int, usedBytes: Int64, isFixed: Bool = false, jobCount: Int = 1) {
+            (self.id, self.usedBytes, self.isFixed, self.jobCount) = (id, usedBytes, isFixed, max(jobCount, 1))
         }
     }
 
@@ -137,11 +140,13 @@ package struct MemoryDivision: Sendable {
         worker.belowSince = sample.usedBytes < shareBytes / 2 ? worker.belowSince ?? now : nil
         // A program with several streams, or a job from a larger node, has planned with more than the usual memory.
         if let since = worker.aboveSince, now - since >= Self.grace {
-            (worker.penalty, worker.aboveSince) = (min(worker.penalty + 1, Self.penaltyLimit), now)
+            let halvings: Int = Int.bitWidth - (sample.jobCount - 1).leadingZeroBitCount
+            (worker.penalty, worker.aboveSince) = (min(worker.penalty + 1, Self.penaltyLimit + halvings), now)
         } else if let since = worker.belowSince, now - since >= Self.penaltyDuration {
             (worker.penalty, worker.belowSince) = (max(worker.penalty - 1, 0), now)
         }
-        let least = shareBytes < Self.overheadBytes ? Self.crowded.dataBytes : Self.dataBytesMinimum
+        let least =
+            shareBytes < Self.overheadBytes * Int64(sample.jobCount) ? Self.crowded.dataBytes : Self.dataBytesMinimum
         let dataBytes = max(((shareBytes - Self.overheadBytes) / 5 * 4) >> worker.penalty, least)
         let allowed = min(Double(dataBytes) / Double(self.plannedBytes), 1)
         // Every reduction makes the worker spill, so the part moves in large steps, and rises only by a wide margin.

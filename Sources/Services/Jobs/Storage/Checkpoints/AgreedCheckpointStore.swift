@@ -1,4 +1,5 @@
 internal import Environment
+package import Pieces
 
 /// An on-disk checkpoint store whose checkpoints take effect only after an external commit.
 ///
@@ -7,22 +8,34 @@ internal import Environment
 package struct AgreedCheckpointStore: CheckpointStore {
     private var base: DiskCheckpointStore
     private let agree: @Sendable (CheckpointManifest) -> Void
+    private let isFenced: @Sendable () -> Bool
+
+    private static let fenced = CheckpointError.state("the stream has been stopped")
 
     /// Creates a store that calls `agree` with each manifest once it is on disk.
     ///
-    /// `agree` returns when the checkpoint is committed. If the outcome is unknown, it never returns.
-    package init(_ base: DiskCheckpointStore, agree: @escaping @Sendable (CheckpointManifest) -> Void) {
+    /// `agree` returns when the checkpoint is committed. If the outcome is unknown, it returns only after `isFenced` has
+    /// become true. The store then removes nothing, because the log may have the checkpoint.
+    package init(
+        _ base: DiskCheckpointStore,
+        isFenced: @escaping @Sendable () -> Bool = { false },
+        agree: @escaping @Sendable (CheckpointManifest) -> Void
+    ) {
         self.base = base
         self.base.isLogged = true
-        self.agree = agree
+        (self.agree, self.isFenced) = (agree, isFenced)
     }
 
     package var directory: String { self.base.directory }
 
     package func commit(_ manifest: CheckpointManifest) throws(CheckpointError) {
+        guard !self.isFenced() else { throw Self.fenced }
         try self.base.commit(manifest)
         self.agree(manifest)
+        guard !self.isFenced() else { throw Self.fenced }
     }
+
+    package func link(_ origin: PieceOrigin) -> Bool { self.base.link(origin) }
 
     package func writeBlob(
         of owner: StateOwner,
@@ -69,7 +82,7 @@ package struct AgreedCheckpointStore: CheckpointStore {
 
     package func lineage(_ make: () -> String) throws(CheckpointError) -> String { try self.base.lineage(make) }
 
-    package func remove(_ number: Int64) { self.base.remove(number) }
+    package func remove(_ number: Int64) { if !self.isFenced() { self.base.remove(number) } }
 
-    package func removeLeftovers() { self.base.removeLeftovers() }
+    package func removeLeftovers() { if !self.isFenced() { self.base.removeLeftovers() } }
 }

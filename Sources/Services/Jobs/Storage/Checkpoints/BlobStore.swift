@@ -1,3 +1,5 @@
+package import Pieces
+
 /// The storage for the blobs of a stream's state.
 package protocol BlobStore: Sendable {
     /// The directory that contains the stream's checkpoints.
@@ -13,6 +15,9 @@ package protocol BlobStore: Sendable {
         _ body: (StateBlobWriter) throws(CheckpointError) -> Void
     ) throws(CheckpointError) -> CheckpointManifest.Blob
 
+    /// Adds the blob of another job without copying it, or returns false if it is not on the same disk.
+    func link(_ origin: PieceOrigin) -> Bool
+
     func reader(
         of blob: CheckpointManifest.Blob,
         in manifest: CheckpointManifest
@@ -23,6 +28,8 @@ package protocol BlobStore: Sendable {
 }
 
 extension BlobStore {
+    package func link(_ origin: PieceOrigin) -> Bool { false }
+
     /// Reads and decodes everything that a checkpoint refers to, and throws if anything is corrupt or missing.
     package func verify(_ manifest: CheckpointManifest) throws(CheckpointError) {
         for owner in manifest.owners {

@@ -1,5 +1,6 @@
 package import CoreTypes
 package import JobsCore
+package import Pieces
 
 /// The list of a checkpoint's contents.
 ///
@@ -28,6 +29,9 @@ package struct CheckpointManifest: Hashable, Sendable {
         /// The index of the worker whose share has the file, or nil if the file is stored with the manifest.
         package var share: Int?
 
+        /// The one piece for which the file is listed, if another job has written it.
+        package var link: Link?
+
         package init(
             owner: StateOwner,
             checkpoint: Int64,
@@ -41,6 +45,12 @@ package struct CheckpointManifest: Hashable, Sendable {
             self.byteCount = byteCount
             self.storedByteCount = storedByteCount
         }
+    }
+
+    /// The index of a piece whose content is that of another job's piece.
+    package struct Link: Hashable, Sendable {
+        package let index: Int
+        package let origin: PieceOrigin
     }
 
     /// A piece of state that belongs to this checkpoint.
@@ -193,7 +203,7 @@ extension CheckpointManifest {
         if let settled { lines.append("settled \(settled.count) \(settled.positionSum)") }
         for blob in self.blobs {
             lines.append(
-                "blob \(Self.escaped(blob.owner.operatorID)) \(blob.owner.subtask) \(blob.checkpoint)"
+                blob.linkLine ?? "blob \(Self.escaped(blob.owner.operatorID)) \(blob.owner.subtask) \(blob.checkpoint)"
                     + " \(Self.escaped(blob.file)) \(blob.byteCount) \(blob.storedByteCount)"
                     + (blob.share.map { " \($0)" } ?? "")
             )

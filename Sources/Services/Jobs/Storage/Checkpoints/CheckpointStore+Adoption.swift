@@ -1,4 +1,5 @@
 internal import Environment
+internal import Pieces
 
 extension CheckpointManifest {
     /// A hash that distinguishes this checkpoint from any other with the same number.
@@ -159,6 +160,7 @@ extension DiskCheckpointStore {
             var known = Set(try self.disk.list(directory))
             for blob in manifest.commonBlobs.sorted(by: { $0.file < $1.file }) where known.insert(blob.file).inserted {
                 let (path, target) = ("\(origin)/\(blob.file)", "\(directory)/\(blob.file)")
+                if let origin = blob.link?.origin, self.link(origin, into: directory) { continue }
                 let draft = try self.draft(of: path, for: target, from: source.disk)
                 // A damaged copy must not spread, because another node may have an intact one.
                 do throws(CheckpointError) {

@@ -16,6 +16,7 @@ struct ManifestSection: Hashable, Sendable {
     static let discarded = Self(name: "discarded", version: 1, need: .required)
     static let keptOutput = Self(name: "kept-output", version: 1, need: .required)
     static let gaps = Self(name: "gaps", version: 1, need: .required)
+    static let links = Self(name: "links", version: 1, need: .required)
     static let aggregates = Self(name: "aggregates", version: 1, need: .ignorable)
     static let forgotten = Self(name: "forgotten", version: 1, need: .ignorable)
     static let warnings = Self(name: "warnings", version: 1, need: .ignorable)
@@ -30,6 +31,7 @@ struct ManifestSection: Hashable, Sendable {
         .discarded: [],
         .keptOutput: [.text, .number, .number, .number, .number, .number],
         .gaps: [.text],
+        .links: [.text, .number, .number, .number, .text, .number, .number, .number, .text],
         .aggregates: [.text, .number, .text],
         .forgotten: [],
         .warnings: [.text],
@@ -69,6 +71,7 @@ extension CheckpointManifest {
         let section = ManifestSection(name: fields[1], version: version, need: need)
         let row = fields.dropFirst(4).compactMap(Self.unescaped)
         guard row.count == fields.count - 4, section.accepts(row) else { return false }
+        guard section != .links else { return self.takeLink(row) }
         self.sections[section, default: []].append(row)
         if section.hasOldEncoding { self.usesSections = true }
         return true

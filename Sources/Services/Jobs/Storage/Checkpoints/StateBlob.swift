@@ -1,4 +1,5 @@
 internal import Environment
+internal import Pieces
 
 /// The operator subtask that owns a part of the state.
 package struct StateOwner: Hashable, Sendable, Comparable {
@@ -157,10 +158,17 @@ package struct CheckpointReader {
         self.manifest = manifest
         let pieces = manifest.pieces.filter { $0.owner == owner }
         let blobs = manifest.blobs.filter { $0.owner == owner }.sorted { $0.checkpoint < $1.checkpoint }
+        let linked = Set<[Int64]>(blobs.compactMap { blob in blob.link.map { [blob.checkpoint, Int64($0.index)] } })
         for (rank, group) in [Array(pieces.prefix(1)), Array(pieces.dropFirst())].enumerated() {
             for blob in blobs {
                 var part = Part(blob: blob, pieces: [:])
-                for piece in group where piece.checkpoint == blob.checkpoint { part.pieces[piece.index] = piece }
+                for piece in group where piece.checkpoint == blob.checkpoint {
+                    if let link = blob.link {
+                        if link.index == piece.index { part.pieces[link.origin.index] = piece }
+                    } else if !linked.contains([piece.checkpoint, Int64(piece.index)]) {
+                        part.pieces[piece.index] = piece
+                    }
+                }
                 if !part.pieces.isEmpty || rank > 0 { self.parts.append(part) }
             }
         }

@@ -12,6 +12,7 @@ extension StatePiece {
             content: piece.content.map { FrozenRows(content: $0) },
             absorbed: piece.absorbed.map { PieceID(checkpoint: $0.checkpoint, index: $0.index) }
         )
+        self.origin = piece.origin
     }
 }
 

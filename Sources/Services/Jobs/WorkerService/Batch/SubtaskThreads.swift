@@ -85,6 +85,9 @@ final class SubtaskThreads: Sendable {
         continues: (Bool) -> Bool = { $0 }
     ) {
         var members = members
+        let tenant: Tenant? = Tenant.current
+        tenant?.note(isComputing: true)
+        defer { tenant?.note(isComputing: false) }
         while !members.isEmpty {
             if self.isCancelled.load(ordering: .acquiring) {
                 members.forEach(cancel)
@@ -103,7 +106,10 @@ final class SubtaskThreads: Sendable {
                     return true
                 }
             }
-            if !continues(hasProgressed) { self.wakeups[thread].wait() }
+            guard !continues(hasProgressed) else { continue }
+            tenant?.note(isComputing: false)
+            self.wakeups[thread].wait()
+            tenant?.note(isComputing: true)
         }
     }
 }

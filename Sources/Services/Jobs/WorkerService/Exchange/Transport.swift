@@ -1,9 +1,11 @@
 internal import Environment
 internal import EventLoops
 internal import JobsCore
+internal import Locks
 internal import NIOCore
 internal import Platform
 internal import SecureChannels
+internal import SimulationSwitch
 
 /// The address on which the worker with a given index accepts connections from other workers.
 package struct WorkerAddress: Hashable, Sendable {
@@ -26,15 +28,37 @@ package struct WorkerAddress: Hashable, Sendable {
 ///
 /// Call ``close()`` last, and not from the transport's own thread.
 final class Transport: Sendable {
-    private let group = Loops.makeGroup()
+    /// What must be ended on a thread that continues.
+    private struct Open {
+        var channels: [ObjectIdentifier: any Channel] = [:]
+        var timers: [RepeatedTask] = []
+    }
+
+    private static let sharedGroup = ProcessLocal { Loops.makeGroup() }
+
+    private let group: any EventLoopGroup
+    private let sharesThread: Bool
+
+    /// The resources on the shared thread, or nil once they have been closed.
+    private let open = Mutex<Open?>(Open())
     private let security: NodeTLS?
     private let sockets = SocketThreads()
 
     /// Creates a transport with the TLS configuration of this process's node.
     ///
-    /// If the configuration is nil, connections are not encrypted.
-    init(_ security: NodeTLS? = nil) {
-        self.security = security
+    /// If the configuration is nil, connections are not encrypted. The transports with `sharesThread` use the same I/O
+    /// thread, because a process may have hundreds of them.
+    init(_ security: NodeTLS? = nil, sharesThread: Bool = false) {
+        (self.security, self.sharesThread) = (security, sharesThread)
+        self.group = sharesThread ? Self.sharedGroup.value : Loops.makeGroup()
+    }
+
+    /// Records a channel that ``close()`` must close, and throws if that has already been called.
+    private func track(_ channel: any Channel) throws {
+        guard self.sharesThread else { return }
+        let id = ObjectIdentifier(channel)
+        guard self.open.withLock({ ($0?.channels[id] = channel) != nil }) else { throw ChannelError.ioOnClosedChannel }
+        channel.closeFuture.whenComplete { _ in self.open.withLock { $0?.channels[id] = nil } }
     }
 
     /// The options of all connections.
@@ -54,6 +78,7 @@ final class Transport: Sendable {
         _ makeEnd: () -> any ChannelHandler
     ) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
+            try self.track(channel)
             if isServer {
                 try self.security?.secureServer(channel)
             } else {
@@ -82,6 +107,7 @@ final class Transport: Sendable {
         do {
             let channel = try Self.options.listen(on: host, port: port, loop: self.group.next(), prepare: prepare)
                 .waitForResult()
+            try self.track(channel)
             return channel.localAddress?.port ?? port
         } catch {
             throw EnvironmentError("listen on \(host):\(port)", reason: .other(code: 0), detail: "\(error)")
@@ -150,7 +176,8 @@ final class Transport: Sendable {
     /// Calls `body` periodically on the transport's thread.
     func every(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         let period = TimeAmount.milliseconds(milliseconds)
-        self.group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { _ in body() }
+        let timer = self.group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { _ in body() }
+        if self.sharesThread { self.open.withLock { $0?.timers.append(timer) } }
     }
 
     /// Calls `body` on the transport's thread after a delay, unless the transport is closed first.
@@ -161,6 +188,13 @@ final class Transport: Sendable {
     /// Closes all connections and stops the threads.
     func close() {
         self.sockets.close()
-        self.group.shutDownAndWait()
+        guard self.sharesThread else { return self.group.shutDownAndWait() }
+        guard let open = self.open.withLock({ $0.take() }) else { return }
+        for timer in open.timers { timer.cancel() }
+        for channel in open.channels.values { channel.close(promise: nil) }
+        // No callback may follow, as if the thread had ended.
+        let end = Wakeup()
+        self.group.next().execute { end.signal() }
+        end.wait()
     }
 }

@@ -90,6 +90,7 @@ final class MessageAssembler: ChannelInboundHandler {
     private static let silenceLimit = 15 * FailureTimeouts.scale
 
     private let isFirstLimited: Bool
+    private let hasHeartbeat: Bool
     private let receiver: Receiver
     private var silentBeats = 0
     private var beats: RepeatedTask?
@@ -99,9 +100,10 @@ final class MessageAssembler: ChannelInboundHandler {
 
     /// Creates a handler.
     ///
-    /// `isFirstLimited` indicates that the peer must identify itself in its first message.
-    init(isFirstLimited: Bool, _ receiver: Receiver) {
-        self.isFirstLimited = isFirstLimited
+    /// `isFirstLimited` indicates that the peer must identify itself in its first message. Without `hasHeartbeat`, the
+    /// owner detects the silence of a peer that has done so.
+    init(isFirstLimited: Bool, hasHeartbeat: Bool = true, _ receiver: Receiver) {
+        (self.isFirstLimited, self.hasHeartbeat) = (isFirstLimited, hasHeartbeat)
         self.receiver = receiver
     }
 
@@ -116,6 +118,7 @@ final class MessageAssembler: ChannelInboundHandler {
     }
 
     private func beat(_ channel: any Channel) {
+        guard self.hasHeartbeat || self.messageCount == 0 else { return self.beats?.cancel() ?? () }
         guard self.isFirstLimited else {
             return channel.writeAndFlush(ByteBuffer(integer: UInt32(0)), promise: nil)
         }

@@ -50,7 +50,8 @@ package struct InputVersions<Content: Sendable>: Sendable {
     }
 
     /// The versions that the stream reads.
-    package var current: [Entry?] { self.inputs.map(\.current) }
+    // A key path into a generic type is built at every use, so this file has closures instead.
+    package var current: [Entry?] { self.inputs.map { $0.current } }
 
     package func newest(of input: Int) -> Entry? { self.inputs[input].pending.last ?? self.inputs[input].current }
 
@@ -64,7 +65,7 @@ package struct InputVersions<Content: Sendable>: Sendable {
     /// Adds a checkpoint whose rows or whose ancestors differ from those of the previous one.
     package mutating func add(_ content: Content, _ version: SourceVersion, to input: Int, now: Int64) {
         let all: [Entry] = self.inputs[input].pending + [Entry(version: version, content: content, arrivedAt: now)]
-        self.inputs[input].pending = CommonVersion.retained(of: all.map(\.version.time)).map { all[$0] }
+        self.inputs[input].pending = CommonVersion.retained(of: all.map { $0.version.time }).map { all[$0] }
     }
 
     /// Changes an input's newest version, which a later checkpoint has shown to last at least until the given time.
@@ -82,7 +83,7 @@ package struct InputVersions<Content: Sendable>: Sendable {
     /// Returns whether two inputs are advancing, each of them ahead of the other in one of two origins.
     package func areInputsCrossing(now: Int64) -> Bool {
         let busy: [[SourceVersion]] = self.inputs.map { input in
-            input.pending.filter { now - $0.arrivedAt < Self.crossingLimit }.map(\.version)
+            input.pending.filter { now - $0.arrivedAt < Self.crossingLimit }.map { $0.version }
         }
         return busy.indices.contains { index in
             busy[..<index].joined().contains { other in busy[index].contains(where: other.crosses) }
@@ -118,7 +119,7 @@ package struct InputVersions<Content: Sendable>: Sendable {
             cut.map(self.advancing)?.isEmpty != false && !self.awaitsBarrier && !self.allowsSkew
             && now - (self.blockedSince ?? now) >= Self.crossingLimit
             && self.inputs.indices.allSatisfy { self.newest(of: $0) != nil } && self.areInputsCrossing(now: now)
-        if isStarved { cut = self.inputs.map(\.pending.count) }
+        if isStarved { cut = self.inputs.map { $0.pending.count } }
         guard let cut, case let changed = self.advancing(in: cut), !changed.isEmpty else { return [] }
         self.isSkewed = isStarved
         for index in changed {
@@ -157,7 +158,7 @@ package struct InputVersions<Content: Sendable>: Sendable {
         guard !self.allowsSkew else { return counts }
         let offsets: [Int] = self.inputs.map { $0.current == nil ? 1 : 0 }
         let lists: [[SourceVersion]] = self.inputs.indices.map { index in
-            self.inputs[index].all.prefix(counts[index] + 1 - offsets[index]).map(\.version)
+            self.inputs[index].all.prefix(counts[index] + 1 - offsets[index]).map { $0.version }
         }
         return CommonVersion.newest(among: lists).map { zip($0, offsets).map(+) }
     }

@@ -168,6 +168,9 @@ package struct QueryFindings: Sendable {
     package internal(set) var plans: [ExplainedJob] = []
     package internal(set) var streams: [ExplainedStream] = []
 
+    /// Whether the statements are those of a streaming view that can share its worker process with others.
+    package internal(set) var canShareProcess: Bool = false
+
     /// The warnings of the binder, and those about stream state that can grow without bound.
     package internal(set) var streamWarnings: [Diagnostic] = []
 }

@@ -15,15 +15,16 @@ struct StoredRows {
 
     /// The rows, or nil until their columns are known.
     private var writer: ViewWriter?
-    private let space: RunSpace
+    private(set) var space: RunSpace
 
     init(_ context: StreamContext, spillDirectory: String) {
         self.space = RunSpace(memoryBytes: context.memoryBytes, spillDirectory: spillDirectory)
     }
 
-    /// Returns an empty list with the same layout, which shares the memory of this one.
-    func emptied() throws(QueryError) -> StoredRows {
+    /// Returns an empty list with the same layout, which shares the memory of this one unless it has its own limit.
+    func emptied(memoryBytes: Int? = nil) throws(QueryError) -> StoredRows {
         var other = self
+        if let memoryBytes { other.space = RunSpace(memoryBytes: memoryBytes, disk: self.space.disk) }
         if let layout = self.snapshot?.layout { try other.start(layout) }
         return other
     }
@@ -74,7 +75,7 @@ struct StoredRows {
         guard let codes = try? reader.readArray({ reader throws(MessageError) -> UInt8 in try reader.read() }),
             let heading = try? reader.readArray({ reader throws(MessageError) in try reader.readBytes() }),
             case let storages = codes.compactMap({ Storage(rawValue: .init($0)) }), storages.count == codes.count
-        else { throw QueryError("damaged-state", "the stored rows of a stage are damaged", cause: .permanent) }
+        else { throw .damagedStage }
         try self.start(try ViewLayout(storages, key: []))
         return heading
     }
@@ -97,6 +98,10 @@ struct StoredRows {
         metrics.keyCount = Int(self.snapshot?.rowCount ?? 0)
         return metrics
     }
+}
+
+extension QueryError {
+    static let damagedStage = QueryError("damaged-state", "the stored rows of a stage are damaged", cause: .permanent)
 }
 
 /// A piece that consists of one chunk.

@@ -151,6 +151,7 @@ extension RowStatePiece {
             keyCount: piece.rowCount,
             content: piece.checkpoint == checkpoint ? FrozenPiece(piece: piece) : nil
         )
+        self.origin = piece.origin
     }
 }
 

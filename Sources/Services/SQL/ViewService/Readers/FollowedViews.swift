@@ -40,8 +40,11 @@ struct FollowedView {
     /// Whether a stream of this process reads the view.
     var isStreamed = false
 
-    /// The tables of a capture that the stream reads.
+    /// The tables of a capture that the streams read, once for each stream.
     var tables: [String] = []
+
+    /// The round after which the checkpoint is loaded again, because a further stream reads it.
+    var reloadRound: UInt64?
 
     /// The first round that started after the view's first use.
     let firstRound: UInt64
@@ -120,6 +123,7 @@ struct FollowedViews {
                 (view.wantedRound, view.retryAt) = (round, now)
                 if view.health.warnings.contains(where: { $0.consequence == .stale }) { view.health.checkAt = now }
             }
+            if view.reloadRound ?? .max <= round { (view.wantedRound, view.reloadRound) = (round, nil) }
             if job?.id != view.job?.id { view.health.warnings = [] }
             if job?.epoch != view.job?.epoch { view.health.checkAt = now }
             if isChanged, view.object?.oldAddressWarning(in: catalog) != nil { view.health.checkAt = now }
@@ -130,12 +134,44 @@ struct FollowedViews {
         }
     }
 
+    /// Follows a view for a stream, and returns the first round whose checkpoint the stream may read.
+    mutating func stream(_ view: StoredObject, tables: [String], at now: Duration) -> UInt64 {
+        if self.views.isEmpty { self.followsSince = now }
+        let round: UInt64 = self.startedRound + 1
+        var followed: FollowedView = self.views[view.oid] ?? FollowedView(key: view.key, firstRound: round)
+        (followed.userCount, followed.isStreamed, followed.reloadRound) = (followed.userCount + 1, true, round)
+        followed.tables += tables
+        self.views[view.oid] = followed
+        return round
+    }
+
+    mutating func endStream(of oid: Int, tables: [String]) {
+        for table in tables {
+            if let index = self.views[oid]?.tables.firstIndex(of: table) { self.views[oid]?.tables.remove(at: index) }
+        }
+        self.views[oid]?.userCount -= 1
+        if self.views[oid]?.userCount == 0 { self.remove(oid) }
+    }
+
     /// Stores a view, and opens or closes its gate.
     mutating func store(_ view: FollowedView, _ oid: Int) {
         self.views[oid] = view
         let end = min(self.contactAt + Self.silenceLimit, view.health.validUntil)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (view.isHealthy ? view.served : nil, min(end, view.problem?.from ?? end))
+        }
+    }
+
+    /// Returns the known versions of the other views that are furthest behind a snapshot.
+    func versions(behind served: ServedSnapshot, of oid: Int) -> [[SourceVersion]] {
+        let behind: [(time: Int64, oid: Int)] = self.views.compactMap { other, view in
+            guard other != oid, served.loadedAt < view.history.keptUntil, let version = view.served?.version,
+                served.version.isAhead(of: version)
+            else { return nil }
+            return (version.time, other)
+        }
+        return behind.sorted(by: <).prefix(SnapshotHistory.laggingLimit).compactMap { self.views[$0.oid] }.map { view in
+            (view.history.entries.map(\.served) + [view.served].compactMap(\.self)).map(\.version)
         }
     }
 

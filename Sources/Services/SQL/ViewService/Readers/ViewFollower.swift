@@ -67,10 +67,8 @@ final class ViewFollower: Sendable {
         pause: Int64 = ViewFollower.pollMilliseconds,
         until check: () throws(QueryError) -> Value?
     ) throws(QueryError) -> Value {
-        let wakeup = Wakeup()
-        let number = self.waiterCount.wrappingAdd(1, ordering: .relaxed).newValue
-        self.waiters.withLock { $0[number] = wakeup }
-        defer { self.waiters.withLock { $0[number] = nil } }
+        let (wakeup, number) = self.listen()
+        defer { self.stopListening(number) }
         while true {
             if let value = try check() { return value }
             if cancellation.isCancelled { throw .cancelled }
@@ -78,12 +76,14 @@ final class ViewFollower: Sendable {
         }
     }
 
-    /// Returns a signal that is raised after every change for as long as the process lives.
-    func listen() -> Wakeup {
+    /// Returns a signal that is raised after every change, and the number by which it is removed.
+    func listen() -> (wakeup: Wakeup, number: Int) {
         let (wakeup, number) = (Wakeup(), self.waiterCount.wrappingAdd(1, ordering: .relaxed).newValue)
         self.waiters.withLock { $0[number] = wakeup }
-        return wakeup
+        return (wakeup, number)
     }
+
+    func stopListening(_ number: Int) { self.waiters.withLock { $0[number] = nil } }
 
     /// Starts a round, and returns its number.
     func requestRound() -> UInt64 {
@@ -194,7 +194,9 @@ final class ViewFollower: Sendable {
             switch result {
             case .success(let served?):
                 state.register(served)
-                view.history.add(view.served, before: served)
+                let lagging: [[SourceVersion]] =
+                    now < view.history.keptUntil ? state.versions(behind: served, of: oid) : []
+                view.history.add(view.served, before: served, lagging: lagging)
                 (view.served, view.problem, view.loadedRound) = (served, nil, before.wantedRound)
             case .success(nil):
                 view.loadedRound = before.wantedRound
@@ -295,12 +297,11 @@ final class ViewFollower: Sendable {
                     try Self.read(file, range, of: checkpoint, committed, on: disk)
                 }
             }
-            return ViewVersion(
-                rows,
-                fields,
-                traits: generation.definition.traits ?? RowTraits(),
-                watermark: checkpoint.watermark
-            )
+            let traits: RowTraits = generation.definition.traits ?? RowTraits()
+            var version = ViewVersion(rows, fields, traits: traits, watermark: checkpoint.watermark)
+            version.origins = self.servesClients ? nil : checkpoint.origins(in: JobsLink.directory(of: committed))
+            version.isLocal = present.first.map(committed.holders.contains) ?? false
+            return version
         }
         guard view.object?.isCapture == true else {
             return [try load(checkpoint, generation.definition.fields, after: view.served?.snapshots.first)]

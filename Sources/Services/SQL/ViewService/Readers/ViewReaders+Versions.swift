@@ -166,7 +166,8 @@ extension ViewReaders {
     private func warning(about members: [Member], fixed: [ServedSnapshot], isOlder: Bool) -> String {
         let newest: [ServedSnapshot] =
             self.candidates(of: members, recentAt: nil, reserved: []).compactMap(\.last) + fixed
-        let behind: Int = CommonVersion.lagging(among: newest.map(\.version)).first ?? 0
+        let lagging: [Int] = CommonVersion.lagging(among: newest.map(\.version))
+        let behind: Int = lagging.min { newest[$0].version.time < newest[$1].version.time } ?? 0
         let ahead: ServedSnapshot? = newest.first { $0.version.isAhead(of: newest[behind].version) }
         let (slow, fast) = ("'\(newest[behind].summary)'", ahead.map { "'\($0.summary)'" } ?? "another view")
         if behind >= members.count {

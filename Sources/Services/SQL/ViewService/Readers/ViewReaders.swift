@@ -17,8 +17,8 @@ package final class ViewReaders: ViewProvider {
     let follower: ViewFollower
     let store: any CatalogStore
 
-    /// The views that the stream of a worker reads.
-    let inputs = FollowedInputs()
+    /// The threads that pass views to the streams of a worker, by OID.
+    let feeders = Mutex<[Int: ViewFeeder]>([:])
 
     /// The time that a statement waits for columns that the catalog already shows, before it reads the old ones.
     private static let newColumnsTimeout = Duration.milliseconds(500)
@@ -93,29 +93,12 @@ package final class ViewReaders: ViewProvider {
 
     /// Returns a view's rows for a job, after waiting for a view that is being rebuilt, and stops following it.
     package func readOnce(_ view: StoredObject) throws(QueryError) -> any Table {
-        let cancellation = QueryCancellation()
+        let cancellation = QueryCancellation { [tenant = Tenant.current] in tenant?.isEvicted != true }
         try self.acquire(view, cancellation)
         defer { self.release(view, keeps: false) }
         return try self.follower.wait(cancellation) { () throws(QueryError) in
             try self.reading(of: view, waitsForBuild: true)?.served
         }
-    }
-
-    /// Follows a view for a stream of this process, until the process ends.
-    package func feed(of pinned: StoredObject) throws(QueryError) -> any ViewFeed {
-        // A script has only the name of a capture, and the tables that it reads as its columns.
-        guard let view = pinned.isCapture ? try self.store.latest()[pinned.key] : pinned else {
-            throw QueryError("not-ready", "the capture of the database has not started yet", cause: .transient)
-        }
-        self.follower.state.withLock { state in
-            if state.views.isEmpty { state.followsSince = self.follower.clock.now }
-            var followed = state.views[view.oid] ?? FollowedView(key: view.key, firstRound: state.startedRound + 1)
-            (followed.userCount, followed.isStreamed) = (followed.userCount + 1, true)
-            followed.tables = pinned.isCapture ? pinned.definition.fields.map(\.name) : []
-            state.views[view.oid] = followed
-        }
-        _ = self.follower.requestRound()
-        do { return try FollowedFeed(view, self) } catch { throw QueryError("insufficient-resources", "\(error)") }
     }
 
     package func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor {

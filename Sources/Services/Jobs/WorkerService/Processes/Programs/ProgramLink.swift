@@ -18,6 +18,9 @@ package final class ProgramLink: Sendable {
     private let isFinishing = Atomic(false)
     private let closed = Wakeup()
 
+    /// Whether the program shares its process, whose cost when idle is mostly that of its links.
+    private let isShared: Bool = Tenant.current != nil
+
     private static let deferredLimit = 64
 
     /// How long the last event waits for its acknowledgement, which the managers of earlier releases may not send.
@@ -40,7 +43,7 @@ package final class ProgramLink: Sendable {
         receive: @escaping @Sendable (ProgramCommand) -> Void,
         end: @escaping @Sendable (String) -> Void
     ) {
-        self.transport = Transport(security)
+        self.transport = Transport(security, sharesThread: self.isShared)
         self.manager = WorkerAddress(place: 0, host: manager.host, port: manager.port)
         self.greeting = .join(token, incarnation: incarnation)
         self.receive = receive
@@ -56,6 +59,7 @@ package final class ProgramLink: Sendable {
     private func makeInput() -> MessageAssembler {
         MessageAssembler(
             isFirstLimited: false,
+            hasHeartbeat: !self.isShared,
             MessageAssembler.Receiver(
                 open: { link in
                     self.link.withLock { $0 = link }
@@ -92,6 +96,13 @@ package final class ProgramLink: Sendable {
         self.flush()
         guard self.link.withLock({ $0 })?.sendAndWait(event.encoded()) == true else { return }
         self.closed.wait(milliseconds: Self.acknowledgementMilliseconds)
+    }
+
+    /// Closes the connection; do not call this from one of the closures.
+    package func close() {
+        self.isFinishing.store(true, ordering: .releasing)
+        self.link.withLock { $0 = nil }
+        self.transport.close()
     }
 
     /// Calls `body` periodically on the transport's thread.

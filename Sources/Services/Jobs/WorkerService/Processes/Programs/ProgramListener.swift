@@ -13,21 +13,23 @@ package final class ProgramListener: Sendable {
     private let token: JobToken
     private let incarnation: Int
     private let firstCommands: [ProgramCommand]
+    private let isShared: Bool
     private let receive: @Sendable (ProgramEvent, _ reply: @escaping @Sendable (ProgramCommand) -> Void) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
     /// Creates a listener that accepts only the worker that presents the given token.
     ///
     /// `firstCommands` are sent when the worker has connected. `receive` is called with each of the worker's messages
-    /// after the first, and with a function for replying.
+    /// after the first, and with a function for replying. `isShared` is for a worker that may share its process.
     package init(
         token: JobToken,
         incarnation: Int,
         firstCommands: [ProgramCommand],
         security: NodeTLS?,
+        isShared: Bool = false,
         receive: @escaping @Sendable (ProgramEvent, _ reply: @escaping @Sendable (ProgramCommand) -> Void) -> Void
     ) {
-        self.transport = Transport(security)
+        (self.transport, self.isShared) = (Transport(security, sharesThread: isShared), isShared)
         self.token = token
         self.incarnation = incarnation
         self.firstCommands = firstCommands
@@ -52,6 +54,7 @@ package final class ProgramListener: Sendable {
         let connection = AcceptedLink()
         return MessageAssembler(
             isFirstLimited: true,
+            hasHeartbeat: !self.isShared,
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
                 take: { try self.take(ProgramEvent(received: $0), from: connection) },

@@ -1,5 +1,6 @@
 package import Engine
 private import Locks
+internal import Pieces
 package import Storage
 
 /// The snapshot of one subtask's state, or of the records in its input channels.
@@ -27,12 +28,20 @@ package final class StateWriter: Sendable {
         manifest.blobs = []
         for (owner, snapshot) in states {
             let blobs = known[owner] ?? []
-            let named = Set(snapshot.pieces.filter { !$0.isNew }.map(\.id.checkpoint))
+            var pieces: [StatePiece] = []
+            for piece in snapshot.pieces {
+                if let link = self.link(piece, of: owner, among: blobs, isSavepoint: manifest.isSavepoint) {
+                    manifest.blobs.append(link)
+                } else {
+                    pieces.append(piece)
+                }
+            }
+            let named = Set(pieces.filter { !$0.isNew }.map(\.id.checkpoint))
             manifest.blobs += try named.sorted().map { number throws(CheckpointError) in
                 try Self.blob(number, in: blobs)
             }
             guard owner != SettledSplits.owner || snapshot.pieces.contains(where: \.isNew) else { continue }
-            manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest, absorbingFrom: blobs))
+            manifest.blobs.append(try self.writeBlob(owner, pieces, manifest, absorbingFrom: blobs))
         }
         // Repeated failures make the operators write their whole state.
         guard manifest.isSavepoint else {
@@ -48,11 +57,26 @@ package final class StateWriter: Sendable {
         return manifest.blobs
     }
 
+    /// Returns the blob of another job that has a piece, or nil if the piece belongs in a blob of this job.
+    private func link(
+        _ piece: StatePiece,
+        of owner: StateOwner,
+        among known: [CheckpointManifest.Blob],
+        isSavepoint: Bool
+    ) -> CheckpointManifest.Blob? {
+        guard let origin = piece.origin else { return nil }
+        guard piece.isNew else {
+            return known.first { $0.checkpoint == piece.id.checkpoint && $0.link?.index == piece.id.index }
+        }
+        guard !isSavepoint, self.store.link(origin) else { return nil }
+        return .init(owner: owner, checkpoint: piece.id.checkpoint, index: piece.id.index, origin: origin)
+    }
+
     private static func blob(
         _ checkpoint: Int64,
         in blobs: [CheckpointManifest.Blob]
     ) throws(CheckpointError) -> CheckpointManifest.Blob {
-        guard let blob = blobs.first(where: { $0.checkpoint == checkpoint }) else {
+        guard let blob = blobs.first(where: { $0.checkpoint == checkpoint && $0.link == nil }) else {
             throw .state("the state refers to checkpoint \(checkpoint), which no longer exists")
         }
         return blob
@@ -60,13 +84,13 @@ package final class StateWriter: Sendable {
 
     private func writeBlob(
         _ owner: StateOwner,
-        _ snapshot: StageSnapshot,
+        _ pieces: [StatePiece],
         _ manifest: CheckpointManifest,
         absorbingFrom blobs: [CheckpointManifest.Blob]
     ) throws(CheckpointError) -> CheckpointManifest.Blob {
         try self.store.writeBlob(of: owner, checkpoint: manifest.number, isSavepoint: manifest.isSavepoint) {
             (writer) throws(CheckpointError) in
-            for piece in snapshot.pieces {
+            for piece in pieces {
                 for id in piece.absorbed {
                     let blob = try Self.blob(id.checkpoint, in: blobs)
                     try self.store.copy(piece: id.index, of: blob, to: writer, as: piece.id.index)

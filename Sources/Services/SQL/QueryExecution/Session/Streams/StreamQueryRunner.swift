@@ -1,12 +1,15 @@
+internal import CatalogCore
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
+internal import StreamFormats
 internal import TableKit
 internal import WorkerService
 
@@ -69,6 +72,7 @@ struct StreamQueryRunner: StatementComponent {
             self.progress.findings.outputs += outputs
             self.progress.findings.streamOutputs += outputs
             self.progress.plannedStream = planned
+            self.progress.findings.canShareProcess = self.canShareProcess(draft)
             self.progress.findings.streamWarnings += warnings
             return
         }
@@ -99,6 +103,22 @@ struct StreamQueryRunner: StatementComponent {
         }
     }
 
+    /// Returns whether the stream is a view that leaves nothing behind when it ends within a process that continues.
+    ///
+    /// A capture holds a replication slot, dead letters await their commit, and Python code is loaded once per process.
+    private func canShareProcess(_ draft: JobDraft) -> Bool {
+        guard let view = self.text.view, !view.rules.contains(.isCapture) else { return false }
+        let functions = PinnedObjects(in: self.text.source.bytes).catalog.objects.filter { $0.kind == .function }
+        return !functions.contains { (try? $0.function())?.python != nil }
+            && draft.inputs.map(\.reference).allSatisfy { table in
+                let isCaptured: Bool =
+                    view.rules.contains(.readsCapture) && (try? self.streamFormats.transactionLog(of: table)) != nil
+                let resource: ConnectorTraits.Resource? = try? self.streamFormats.resource(of: table)
+                return table.options["dead_letter_path"] == nil
+                    && (isCaptured || [.files, .messages].contains(resource))
+            }
+    }
+
     private func run(
         _ planned: any PlannedStream,
         _ draft: JobDraft,
@@ -106,7 +126,10 @@ struct StreamQueryRunner: StatementComponent {
     ) throws(QueryError) -> JobSummary {
         let (name, options, observer) = (planned.explained.name, self.options, self.session.observer)
         let resources = try self.resources(of: name)
-        let stream = try planned.compile(resources)
+        Tenant.current?.note(isComputing: true)
+        let compiled = Result { () throws(QueryError) in try planned.compile(resources) }
+        Tenant.current?.note(isComputing: false)
+        let stream = try compiled.get()
         let warn: @Sendable (String) -> Void = { observer.log(.warning, "stream \(name): \($0)") }
         let distribution = try self.distribution(planned, draft, resources, note: warn)
         self.ledger.warnOfKeptRows(draft)

@@ -1,6 +1,7 @@
 package import Columns
 internal import CoreTypes
 package import JobsCore
+package import Pieces
 package import Storage
 package import ViewSnapshots
 
@@ -115,6 +116,22 @@ package struct ViewCheckpoint: Sendable {
 
     /// Describes the input of an older generation that this ready generation could not read, if there is any.
     package func lostInput(since old: ViewCheckpoint) -> String? { self.input.loss(since: old.input) }
+
+    /// Returns the pieces by their identities, given the directory of the checkpoint within the state of a node.
+    package func origins(in directory: String) -> [String: PieceOrigin]? {
+        var origins: [String: PieceOrigin] = [:]
+        for (id, blob, index) in self.pieces {
+            origins[id] = PieceOrigin(
+                directory: directory,
+                file: blob.file,
+                index: index,
+                byteCount: blob.byteCount,
+                storedByteCount: blob.storedByteCount
+            )
+            guard origins[id] != nil else { return nil }
+        }
+        return origins
+    }
 
     /// Returns the blobs that ``load(_:after:in:open:)`` reads.
     package func missingBlobs(after previous: ViewSnapshot?) -> [CheckpointManifest.Blob] {

@@ -3,6 +3,7 @@ package import Columns
 internal import ConnectorKit
 internal import CoreTypes
 package import JobsCore
+package import Pieces
 internal import Platform
 internal import StreamFormats
 internal import StreamQuery
@@ -22,6 +23,10 @@ package struct ViewVersion: Sendable {
 
     /// The number of that table in the capture.
     package var number = 0
+
+    /// The stored pieces of the rows by their identities, and whether this node has a copy of them.
+    package var origins: [String: PieceOrigin]?
+    package var isLocal: Bool = false
 
     package init(_ rows: ViewSnapshot, _ fields: [Field], traits: RowTraits, watermark: Int64) {
         (self.rows, self.fields, self.traits, self.watermark) = (rows, fields, traits, watermark)
@@ -79,7 +84,7 @@ package protocol ViewFeed: AnyObject, Sendable {
     func hurry()
 }
 
-/// All views that the stream of a process reads, which advance together.
+/// All views that a stream reads, which advance together.
 ///
 /// Isolation: any thread.
 package protocol StreamInputs: Sendable {

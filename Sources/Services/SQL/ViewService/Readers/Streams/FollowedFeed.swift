@@ -6,133 +6,96 @@ internal import Locks
 internal import Platform
 internal import QueryExecution
 
-/// The feed of one materialized view in a worker, which lasts as long as that process.
+/// The feed of one materialized view to one stream.
 final class FollowedFeed: ViewFeed {
     private struct Shared {
         var state = ViewFeedState()
         var wake: (@Sendable () -> Void)?
-        var warnedAt = Duration.zero
+        var hasVersion: Bool = false
+
+        /// The time until which the stream is woken after every round, because it may be waiting for a confirmation.
+        var awakeUntil = Duration.zero
 
         /// The reason why the newest checkpoint of a capture is not passed on.
         var obstacle: String?
     }
 
-    private let view: StoredObject
-    private let readers: ViewReaders
+    let feeder: ViewFeeder
+    let followed: FollowedInputs
+
+    /// The tables that the stream reads, if the view is a capture.
+    let tables: [String]
+
+    /// The first round that started after the stream, which may have read newer checkpoints than earlier rounds found.
+    let firstRound: UInt64
     private let shared = Mutex(Shared())
-    private let wakeup: Wakeup
 
-    /// The interval at which the view's warnings are checked, and the longest wait for a change.
-    private static let warningInterval = Duration.seconds(1)
-    private static let pauseMilliseconds: Int64 = 1_000
+    private static let awakeTime = Duration.seconds(1)
 
-    /// The time for which a warning outlasts its cause, because a job that keeps failing looks healthy between failures.
-    private static let warningDelay = Duration.seconds(3)
-
-    /// The number of the view's warnings that its readers repeat.
-    private static let noticeLimit = 3
-
-    /// Takes over a view that is being followed.
-    init(_ view: StoredObject, _ readers: ViewReaders) throws {
-        (self.view, self.readers, self.wakeup) = (view, readers, readers.follower.listen())
-        try DetachedThread.start(name: "weir-feed") {
-            var checkedAt = Duration.zero
-            while true {
-                self.publishVersion()
-                let (pause, lagging) = readers.inputs.advance()
-                self.wakeReader()
-                readers.hurryJobs(of: lagging.map(\.view))
-                if readers.follower.clock.now - checkedAt >= Self.warningInterval
-                    || self.shared.withLock({ $0.state.warning != nil })
-                {
-                    checkedAt = readers.follower.clock.now
-                    self.publishWarning()
-                }
-                self.wakeup.wait(milliseconds: min(pause, Self.pauseMilliseconds))
-            }
-        }
+    init(_ feeder: ViewFeeder, _ inputs: FollowedInputs, tables: [String], firstRound: UInt64) {
+        (self.feeder, self.followed, self.tables, self.firstRound) = (feeder, inputs, tables, firstRound)
     }
 
-    var inputs: any StreamInputs { self.readers.inputs }
+    var view: StoredObject { self.feeder.view }
+    var inputs: any StreamInputs { self.followed }
     var title: String { self.view.isCapture ? "the capture of the database" : self.view.title }
+    private var now: Duration { self.feeder.readers.follower.clock.now }
 
     func state(after checkpoint: Int64) -> ViewFeedState {
-        var state: ViewFeedState = self.readers.inputs.state(of: self, after: checkpoint)
+        var state: ViewFeedState = self.followed.state(of: self, after: checkpoint)
         self.shared.withLock { shared in
             (state.isDropped, state.rowError) = (shared.state.isDropped, shared.state.rowError)
-            state.warning = shared.state.warning ?? shared.obstacle
+            state.warning = shared.state.warning ?? shared.state.rowError ?? shared.obstacle
         }
         return state
     }
 
     func observe(_ wake: @escaping @Sendable () -> Void) { self.shared.withLock { $0.wake = wake } }
     func wakeReader() { self.shared.withLock { $0.wake }?() }
-
-    /// Makes the feed's thread examine the inputs again.
-    func poke() { self.wakeup.signal() }
+    func poke() { self.feeder.poke() }
 
     func hurry() {
-        self.readers.inputs.hurry()
-        _ = self.readers.follower.requestRound()
+        self.shared.withLock { [now] in $0.awakeUntil = now + Self.awakeTime }
+        self.followed.hurry()
+        _ = self.feeder.readers.follower.requestRound()
     }
 
-    private func publishVersion() {
-        let (known, round, contactAt) = self.readers.follower.state.withLock {
-            ($0.views[self.view.oid], $0.finishedRound, $0.contactAt)
-        }
-        guard let followed = known, followed.firstRound <= round else { return }
-        self.shared.withLock { shared in
-            shared.state.isDropped = followed.object == nil
-            shared.state.rowError = followed.served?.rowError.map {
+    func publish(warning: String?) { self.shared.withLock { $0.state.warning = warning } }
+
+    /// Passes on the newest checkpoint, which may be the same as before.
+    func publish(_ view: FollowedView, contactAt: Duration) {
+        let isLoaded: Bool = view.loadedRound >= self.firstRound && view.problem == nil
+        let (mayRead, wakes) = self.shared.withLock { [now] shared in
+            shared.hasVersion = shared.hasVersion || isLoaded
+            shared.state.isDropped = view.object == nil
+            shared.state.rowError = (shared.hasVersion ? view.served?.rowError : nil).map {
                 "the materialized view '\(self.view.name)' has failed: \($0)"
             }
-            shared.state.warning = shared.state.warning ?? shared.state.rowError
+            return (shared.hasVersion, shared.state.isDropped || now < shared.awakeUntil)
         }
-        guard let served = followed.served, served.rowError == nil, let versions = self.select(served.versions) else {
-            return
-        }
+        defer { if wakes { self.wakeReader() } }
+        guard mayRead, let served = view.served, served.rowError == nil, let versions = self.select(served.versions)
+        else { return }
         var version: SourceVersion = served.version
         if self.view.isCapture { version.origins[self.view.oid]?.read = Set(versions.map(\.number)) }
-        let isNewest: Bool = !followed.isBehind && followed.problem == nil && followed.job?.id == served.job
+        let isNewest: Bool = !view.isBehind && view.problem == nil && view.job?.id == served.job
         let rows = FollowedInputs.Rows(
             generation: served.generation,
             versions: versions,
             confirmedAt: isNewest ? contactAt : nil
         )
-        self.readers.inputs.add(rows, version, from: self)
+        self.followed.add(rows, version, from: self)
     }
 
     /// Returns the newest copy of each table that the stream reads, or nil unless a capture has all of them.
     private func select(_ versions: [ViewVersion]) -> [ViewVersion]? {
         guard self.view.isCapture else { return versions }
-        guard let needs = self.readers.inputs.tables else { return nil }
+        guard let needs = self.followed.tables else { return nil }
         let found: [ViewVersion?] = needs.map { need in versions.last { $0.part?.serves(need) == true } }
         let obstacle: String? = found.firstIndex { $0 == nil }.map {
             "the capture of the database lacks '\(needs[$0].table)' or some of its columns, until the next snapshot"
         }
         self.shared.withLock { $0.obstacle = obstacle }
         return obstacle == nil ? found.compactMap(\.self) : nil
-    }
-
-    private func publishWarning() {
-        var warning: String?
-        do throws(QueryError) {
-            guard var current = self.readers.follower.state.withLock({ $0.views[self.view.oid]?.object }) else {
-                return
-            }
-            current.current?.options.allowsStale = true
-            guard let reading = try self.readers.reading(of: current, waitsForBuild: true) else { return }
-            // The first warning may only say that the job is restarting, and a later one what it is waiting for.
-            let notices = self.readers.warnings(of: current).compactMap { $0.notice(about: current) }
-            let notice = notices.isEmpty ? nil : notices.prefix(Self.noticeLimit).joined(separator: "; ")
-            warning = current.isCapture ? notice : reading.warning ?? notice
-        } catch {
-            warning = error.message
-        }
-        let now = self.readers.follower.clock.now
-        self.shared.withLock { shared in
-            if warning != nil { shared.warnedAt = now }
-            if warning != nil || now - shared.warnedAt >= Self.warningDelay { shared.state.warning = warning }
-        }
     }
 }

@@ -6,7 +6,7 @@ internal import Locks
 internal import Platform
 internal import QueryExecution
 
-/// The shell of ``InputVersions`` for the stream of a worker, whose feeds supply the checkpoints.
+/// The shell of ``InputVersions`` for one stream, whose feeds supply the checkpoints.
 final class FollowedInputs: StreamInputs {
     /// A checkpoint of one input.
     struct Rows: Sendable {
@@ -67,6 +67,9 @@ final class FollowedInputs: StreamInputs {
         }
         for feed in distinct { feed.poke() }
     }
+
+    /// Releases the feeds, which refer to this object.
+    func end() { self.stream.withLock { $0 = nil } }
 
     var versionCount: Int64 { self.stream.withLock { $0?.versionCount ?? 0 } }
 
