@@ -178,7 +178,7 @@ bench-views: build test-broker ## Compare a materialized view with PostgreSQL's 
 	@scripts/setup --sql-clients
 	scripts/bench-layers $(WEIR) --filter '$(FILTER)'
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
-	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)'
+	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)' $(if $(wildcard $(RELEASED)),--released $(RELEASED))
 
 check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
 	@scripts/setup --sql-clients

@@ -6,6 +6,7 @@ import signal
 
 import nodes
 from harness import WEIR
+from process_times import processor_seconds
 from test_view_captures import WithDatabase
 from test_view_changes import OnOneNode
 from test_views import WithViews
@@ -75,9 +76,9 @@ class SharedProcess(WithProcesses):
         self.sums("a", "b")
         self.run_all(self.table("u"), "CREATE MATERIALIZED VIEW pairs AS SELECT sum(x.v * y.v) FROM u x JOIN u y USING (k)")
         (process,) = self.workers()
-        idle = nodes.processor_seconds(process)
+        idle = processor_seconds(process)
         self.append("u", *[(1, v) for v in range(100_000)])
-        self.until(lambda: nodes.processor_seconds(process) > idle + 1, "the join is busy")
+        self.until(lambda: processor_seconds(process) > idle + 1, "the join is busy")
 
         self.kill_shared_process()
         self.append("t", (1, 1))
