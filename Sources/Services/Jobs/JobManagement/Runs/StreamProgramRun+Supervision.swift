@@ -46,11 +46,11 @@ extension ProgramRunner {
 }
 
 extension ProcessEnd {
-    /// Whether the job is not to blame, so that its restart is no failure.
-    var isMove: Bool {
+    /// Whether neither the job nor its node is to blame.
+    var isDisplacement: Bool {
         switch self {
-        case .stoppedWithNode, .disturbed, .outgrown: true
-        case .unneeded, .suspected, .other: false
+        case .disturbed, .outgrown: true
+        case .unneeded, .stoppedWithNode, .suspected, .other: false
         }
     }
 

@@ -247,7 +247,7 @@ final class StreamProgramRun: ManagedRun {
     private func step(_ input: StreamSupervisor.Input, _ runState: inout RunState) {
         runState.spans.note(input)
         if input == .heard(incarnation: runState.workerNumber) { runState.sent = runState.sent ?? [] }
-        if case .workerEnded(let number, let how, _) = input, runState.spans.isNewest(number) {
+        if case .workerEnded(let number, let how, _, _) = input, runState.spans.isNewest(number) {
             self.endSpans(because: "its process \(how)")
         }
         let effects = self.workers.placements.choose(self.id) { freeSlots in
@@ -413,12 +413,14 @@ final class StreamProgramRun: ManagedRun {
                 mayShare: mayShare,
                 manager: ManagerAddress(host: self.workers.host, port: port, token: token)
             ) { end in
-                let isNodeLost = end.isMove || !self.workers.nodes.contains { $0.id == node }
+                let isNodeLost = end == .stoppedWithNode || !self.workers.nodes.contains { $0.id == node }
                 let leaves: Bool = self.state.withLock { state in
                     end.loss.map { state.sharing.note($0, now: self.clock.milliseconds) } ?? false
                 }
                 let how: String = end.text + (leaves ? ", so the view now runs alone" : "")
-                self.enqueue(.workerEnded(incarnation: number, how: how, isNodeLost: isNodeLost))
+                self.enqueue(
+                    .workerEnded(incarnation: number, how: how, isNodeLost: isNodeLost, isDisplaced: end.isDisplacement)
+                )
             }
         } catch {
             self.enqueue(

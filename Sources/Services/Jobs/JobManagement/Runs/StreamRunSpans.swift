@@ -39,7 +39,7 @@ struct StreamRunSpans {
             self.checkpoints[Self.name(checkpoint)] = self.worker?.begin(
                 "keep checkpoint \(checkpoint.number) of \(checkpoint.stream)"
             )
-        case .workerEnded(let incarnation, let how, _) where self.isNewest(incarnation):
+        case .workerEnded(let incarnation, let how, _, _) where self.isNewest(incarnation):
             self.endWorker(failure: "it \(how)")
         case .programEnded(let incarnation, let state, _, _) where self.isNewest(incarnation):
             self.endWorker(failure: state == .failed ? "the program failed" : nil)

@@ -29,8 +29,8 @@ package struct StreamSupervisor: Sendable {
         case copyTimedOut(UInt64)
         /// The result of ``Effect/log(_:)``; `isCommitted` is false if the run is superseded or the outcome is unknown.
         case logged(StreamCheckpoint, isCommitted: Bool)
-        /// The worker's process has exited.
-        case workerEnded(incarnation: Int, how: String, isNodeLost: Bool)
+        /// The worker's process has exited; `isDisplaced` means that only the sharing of a process is to blame.
+        case workerEnded(incarnation: Int, how: String, isNodeLost: Bool, isDisplaced: Bool = false)
         /// A stream has lost an additional worker, and may have new ones unless the effects end the program's worker.
         case memberLost(String, isNodeLost: Bool)
         /// The nodes to avoid, the nodes of the additional workers that could run elsewhere, and all current faults.
@@ -196,7 +196,7 @@ package struct StreamSupervisor: Sendable {
             // A program that can run nowhere else waits for the node, as it does if the node is down.
             return self.copied(order, "it is not responding", isNodeLost: self.places.count == 1)
         case .logged(let checkpoint, let isCommitted): return self.logged(checkpoint, isCommitted)
-        case .workerEnded(let incarnation, let how, let isNodeLost):
+        case .workerEnded(let incarnation, let how, let isNodeLost, let isDisplaced):
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
             if let lapse = self.lapse.take(), self.now <= lapse.until, !isNodeLost {
                 self.isLastNodeFit = true
@@ -210,9 +210,9 @@ package struct StreamSupervisor: Sendable {
             if self.hasOutage, self.refusal == nil, !self.isFirstStart, self.stoppingSince == nil {
                 return self.ended(incarnation, .failed, "")
             }
-            self.isLastNodeFit = !isNodeLost && self.budget.failureCount == 0 && !hasReturned
+            self.isLastNodeFit = !isNodeLost && (isDisplaced || self.budget.failureCount == 0 && !hasReturned)
             if self.isLastNodeFit { self.returnedAt = self.now }
-            return self.lose("its worker \(how)", isNodeLost: isNodeLost)
+            return self.lose("its worker \(how)", isNodeLost: isNodeLost || isDisplaced)
         case .memberLost(let reason, let isNodeLost): return self.loseMember(reason, isNodeLost: isNodeLost)
         case .avoid(let avoided, let members, let faults):
             self.avoided = avoided

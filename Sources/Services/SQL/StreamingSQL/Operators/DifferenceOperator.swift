@@ -64,6 +64,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     /// The version that the rows equal, unless they were restored.
     private var previous: ViewVersion?
     private var number: Int64 = 0
+    private var addedCount: Int = 0
     private var work: Work?
     private var rest: ChangeBatch?
     private var isFlushing = false
@@ -169,7 +170,12 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
         guard self.reference == nil, self.isInView, MessageSections.areEnabled, version.isLocal,
             version.origins != nil, let metrics = self.rows?.metrics
         else { return }
-        let inputBytes: Int = version.rows.runs.reduce(0) { $0 + $1.byteCount }
+        // Without a filter, the copy will have every row, so the rows so far show its share of the input.
+        let readCount = Double(
+            self.filter == nil && self.previous == nil && self.addedCount > 0 ? self.addedCount : .max
+        )
+        let readShare: Double = min(readCount / Double(max(version.rows.rowCount, 1)), 1)
+        let inputBytes = Int(Double(version.rows.runs.reduce(0) { $0 + $1.byteCount }) * readShare)
         let limit: Int = max(self.copyBytes, inputBytes / Self.inputFactor)
         guard metrics.memoryBytes + Int(metrics.diskBytes) > limit else { return }
         (self.rows, self.reference, self.previous) = (try self.rows?.emptied(), ReadVersion(), nil)
@@ -283,6 +289,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
     /// Stores changes, and returns those without errors.
     private func accept(_ changes: ChangeBatch) throws(QueryError) -> ChangeBatch {
         if self.reference == nil { try self.rows?.add(changes) }
+        self.addedCount += changes.count
         let rows = ColumnBatch(self.output.map { changes.rows.columns[$0] }, count: changes.count)
         let result = ChangeBatch(rows, weights: changes.weights)
         guard self.hasErrorColumn, let errors = changes.rows.columns.last else { return result }
