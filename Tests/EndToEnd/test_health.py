@@ -74,7 +74,7 @@ class Health(WithHealth):
 
         os.kill(max(nodes.workers_of(self.nodes)), signal.SIGKILL)
 
-        self.until(lambda: "restarted" in str(self.job(job)["health"]) or self.job(job)["runs"] > runs, "the view restarts")
+        self.until(lambda: "restarts" in self.job(job) or self.job(job)["runs"] > runs, "the view restarts")
         self.assert_reported("tapped", "mismatch", "has the field amont")
 
     def test_a_field_that_an_earlier_run_has_seen_is_not_missing(self):
