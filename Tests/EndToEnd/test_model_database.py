@@ -110,7 +110,7 @@ class CustomDatabaseModelContract(PostgresChangesContract):
 
     def create(self, name, is_keyed):
         with self.database() as state:
-            state["tables"][name] = {"names": ["id", "name"], "types": ["bigint", "text"], "rows": []}
+            state["tables"][name] = {"names": ["id", "name"], "types": ["bigint", "text"], "rewriteCount": 0, "rows": []}
 
     def commit(self, name, rows):
         with self.database() as state:
