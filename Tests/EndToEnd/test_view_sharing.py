@@ -46,6 +46,17 @@ class SharedProcess(WithProcesses):
 
         self.assertEqual((self.fresh("b"), self.fresh("c"), self.workers()), ([(6,)], [(6,)], {process}))
 
+    def test_views_with_parallelism_or_dead_letters_run_alone(self):
+        self.sums("a")
+
+        self.run_all(
+            self.table("u", options=f", on_error = 'dead_letter', dead_letter_path = '{self.folder}/dead'"),
+            "CREATE MATERIALIZED VIEW rejecting AS FROM u",
+            "CREATE MATERIALIZED VIEW parallel WITH (parallelism = 2) AS FROM t",
+        )
+
+        self.assertEqual(len(self.workers()), 3)
+
     def test_a_view_that_has_ended_leaves_no_threads_or_files(self):
         def resources():
             return [len(os.listdir(f"/proc/{process}/{kind}")) for kind in ("task", "fd")]
