@@ -1,5 +1,6 @@
 """Small views that share a worker process, and readers whose checkpoints link the files of their inputs."""
 
+import json
 import os
 import pathlib
 import signal
@@ -26,8 +27,11 @@ class WithProcesses(OnOneNode):
         self.run_all(self.table(), *(f"CREATE MATERIALIZED VIEW {name} AS SELECT sum(v) AS s FROM t" for name in names))
 
     def links(self, view, node=None):
-        """Returns the blobs of a view that another job has too."""
-        blobs = ((node or self.alive()).directory / "streams" / self.status(view, "job")).glob("*/blobs/*.blob")
+        return self.links_of_job(self.status(view, "job"), node)
+
+    def links_of_job(self, job, node=None):
+        """Returns the blobs of a job that another job has too."""
+        blobs = ((node or self.alive()).directory / "streams" / job).glob("*/blobs/*.blob")
         return [blob for blob in blobs if os.path.exists(blob) and blob.stat().st_nlink > 1]
 
 
@@ -45,6 +49,14 @@ class SharedProcess(WithProcesses):
         self.append("t", (1, 1))
 
         self.assertEqual((self.fresh("b"), self.fresh("c"), self.workers()), ([(6,)], [(6,)], {process}))
+
+    def test_the_memory_of_a_process_is_divided_among_its_views(self):
+        self.sums("a", "b")
+
+        lines = [line for line in self.weir("nodes", "--memory").stdout.splitlines() if self.schema in line]
+
+        self.assertEqual([line.count(" MiB") > 0 for line in lines], [True, True], lines)
+        self.assertEqual(lines[0].replace(".a", ".b").split()[-4:], lines[1].split()[-4:])
 
     def test_views_with_parallelism_or_dead_letters_run_alone(self):
         self.sums("a")
@@ -166,7 +178,58 @@ class Links(WithProcesses):
         self.assertEqual(self.fresh("total"), [(ROW_COUNT - 10,)])
 
 
+class JobLinks(WithProcesses):
+    def setUp(self):
+        super().setUp()
+        self.append("t", *[(k, 1) for k in range(ROW_COUNT)])
+        self.run_all(self.table(), "CREATE MATERIALIZED VIEW raw AS SELECT k, sum(v) AS v FROM t GROUP BY k")
+        self.out = self.folder / "out"
+        self.reader = self.start()
+        self.until(lambda: self.total() == ROW_COUNT and self.links_of_job(self.reader), "the job links its input")
+
+    def start(self, *options):
+        return self.submit(f"{self.schema}.sql", f"""CREATE TABLE totals (s BIGINT) WITH (path = '{self.out}', format = 'debezium-json',
+                append = true);
+            INSERT INTO totals SELECT sum(v) FROM {self.schema}.raw WHERE k >= 0""", "--checkpoint-interval", "200ms", *options)
+
+    def total(self):
+        changes = [json.loads(line) for path in self.out.glob("part*") for line in path.read_text().splitlines()]
+        return sum((change[side] or {}).get("s", 0) * sign for change in changes for side, sign in (("after", 1), ("before", -1)))
+
+    def replace_runs(self):
+        self.append("t", *[(k, 1) for k in range(ROW_COUNT)])
+        self.sql.run("ALTER MATERIALIZED VIEW raw REBUILD")
+
+    def test_a_job_resumes_from_its_links(self):
+        for pid in self.workers():
+            os.kill(pid, signal.SIGKILL)
+        self.replace_runs()
+
+        self.until(lambda: self.total() == 2 * ROW_COUNT, "the job follows its input")
+
+    def test_a_savepoint_has_the_rows_that_its_job_links(self):
+        self.weir("savepoint", self.reader, self.folder / "saved")
+        self.cancel(self.reader)
+        self.replace_runs()
+
+        self.start("--from", self.folder / "saved", "--parallelism", "2")
+
+        self.until(lambda: self.total() == 2 * ROW_COUNT, "the job emits only the difference")
+
+
 class CapturedLinks(WithDatabase, WithProcesses):
+    def test_rebuilds_repair_a_damaged_linked_blob(self):
+        self.server.sql(f"INSERT INTO a SELECT i, 1 FROM generate_series(2, {ROW_COUNT}) i")
+        self.run_all("CREATE MATERIALIZED VIEW raw AS FROM a", "CREATE MATERIALIZED VIEW total AS SELECT sum(v) FROM raw")
+        for blob in self.links("total"):
+            blob.write_bytes(bytes(blob.stat().st_size))
+        self.kill_workers()
+        self.until(lambda: self.status("total", "health") != "healthy", "the damage is reported")
+
+        self.run_all("ALTER MATERIALIZED VIEW raw REBUILD", "ALTER MATERIALIZED VIEW total REBUILD")
+
+        self.assertEqual(self.fresh("total"), [(int(self.server.sql("SELECT sum(v) FROM a")[0]),)])
+
     def test_a_reader_resumes_after_its_input_has_replaced_the_linked_runs(self):
         self.server.sql(f"INSERT INTO a SELECT i, 1 FROM generate_series(2, {ROW_COUNT}) i")
         self.sql.run("CREATE MATERIALIZED VIEW slow WITH (freshness = '1 h') AS SELECT sum(v) FROM a")

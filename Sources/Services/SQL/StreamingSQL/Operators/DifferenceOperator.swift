@@ -27,7 +27,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
         case emitting(ViewDifference, Input, isProjected: Bool)
     }
 
-    /// The size of the copy above which a view refers to its input, unless the input is many times as large.
+    /// The size of the copy above which a stage refers to its input, unless the input is many times as large.
     ///
     /// Tests lower it with a variable.
     private let copyBytes: Int = ProcessEnvironment.value("WEIR_VIEW_COPY_BYTES").flatMap { Int($0) } ?? 128 << 10
@@ -167,7 +167,7 @@ final class DifferenceOperator: StreamOperator, MemoryHolder {
 
     /// Drops the copy once it is large; the reference is complete when the whole difference has been emitted.
     private func referIfWorthwhile(to version: ViewVersion) throws(QueryError) {
-        guard self.reference == nil, self.isInView, MessageSections.areEnabled, version.isLocal,
+        guard self.reference == nil, MessageSections.areEnabled, version.isLocal,
             version.origins != nil, let metrics = self.rows?.metrics
         else { return }
         // Without a filter, the copy will have every row, so the rows so far show its share of the input.
