@@ -56,6 +56,14 @@ class Snapshots(WithTwoViews):
         self.assertEqual((self.fresh("other"), self.fresh("sum_b")), ([(4,)], [(3,)]))
         self.assert_a_continues()
 
+    def test_a_replacement_does_not_need_the_columns_of_its_predecessor(self):
+        self.server.sql("ALTER TABLE b DROP v; UPDATE b SET w = 4")
+
+        self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW sum_b AS SELECT sum(w) FROM b")
+
+        self.assertEqual(self.fresh("sum_b"), [(4,)])
+        self.assert_a_continues()
+
     def test_a_rebuild_keeps_the_slot(self):
         self.sql.run("ALTER MATERIALIZED VIEW sum_b REBUILD")
 

@@ -29,30 +29,40 @@ package struct CapturePlanner {
     private let awaited: Set<String>
     private var isAwaited: Bool { !self.awaited.isEmpty }
 
-    /// The union of the columns that the readers need, with the options of the newest reader of each table.
-    private var wanted: CaptureUse
+    /// The IDs of the readers whose successors also read this capture.
+    private let replaced: Set<String>
+
+    /// The union of the columns that the readers need.
+    private let wanted: CaptureUse
 
     package init(_ name: String, in catalog: CatalogState, isFailing: Bool = false, script: @escaping Script) {
         let usable = catalog.readers(ofCapture: name).filter { $0.generation.exclusion == nil }
         // A generation that is being replaced may need the very column whose loss has stopped the capture.
         let isStopped: Bool = isFailing || catalog[.relation(name)]?.current?.snapshotCause != nil
-        let ids: Set<String> = Set(usable.map(\.generation.id))
-        let readers = usable.filter { view, generation in
-            !isStopped || generation.id != view.current?.id || view.pending.map { ids.contains($0.id) } != true
-        }
+        let replaced: Set<String> = Set(
+            usable.compactMap { view, generation in generation.id == view.pending?.id ? view.current?.id : nil }
+        )
+        let readers = usable.filter { !isStopped || !replaced.contains($0.generation.id) }
+        self.replaced = replaced
         (self.key, self.script, self.readers) = (.relation(name), script, readers.map(\.generation))
         self.awaited = Set(
             readers.filter { $0.view.pending?.id == $0.generation.id && catalog.waitsForCapture($0.generation) }
                 .map(\.generation.id)
         )
-        self.wanted = CaptureUse(name: name, parts: [])
-        for var need in self.readers.flatMap({ $0.capture?.parts ?? [] }) {
-            if let index = self.wanted.parts.firstIndex(where: { $0.isCompatible(with: need) }) {
-                let known = self.wanted.parts.remove(at: index).fields
+        self.wanted = CaptureUse(name: name, parts: Self.union(of: self.readers))
+    }
+
+    /// Returns the columns that some readers need, with the options of the newest reader of each table.
+    static func union(of readers: [Generation]) -> [CapturedRows] {
+        var parts: [CapturedRows] = []
+        for var need in readers.flatMap({ $0.capture?.parts ?? [] }) {
+            if let index = parts.firstIndex(where: { $0.isCompatible(with: need) }) {
+                let known = parts.remove(at: index).fields
                 need.fields = known + need.fields.filter { new in !known.contains { $0.name == new.name } }
             }
-            self.wanted.parts.append(need)
+            parts.append(need)
         }
+        return parts
     }
 
     /// Makes the next change to the capture, and returns whether there was one.
@@ -165,7 +175,12 @@ package struct CapturePlanner {
             return self.readers.contains { $0.firstAcceptedNumber(of: current) > 0 } ? nil : self.revised(current)
         }
         guard !self.readers.contains(where: { $0.firstAcceptedNumber(of: current) == .max }) else { return nil }
-        let planner = TablePlanner(readers: self.readers, awaited: self.awaited, wanted: self.wanted.parts)
+        let planner = TablePlanner(
+            readers: self.readers,
+            awaited: self.awaited,
+            replaced: self.replaced,
+            wanted: self.wanted.parts
+        )
         return planner.planned(current, at: now).flatMap(self.withOptions)
     }
 

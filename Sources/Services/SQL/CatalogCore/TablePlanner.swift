@@ -7,6 +7,9 @@ struct TablePlanner {
     /// The IDs of the readers for which a statement is waiting.
     let awaited: Set<String>
 
+    /// The IDs of the readers that are being replaced, which may need a column that the database no longer has.
+    let replaced: Set<String>
+
     /// The union of the columns that the readers need.
     let wanted: [CapturedRows]
 
@@ -22,9 +25,11 @@ struct TablePlanner {
         if needs.contains(where: { $0.parts.contains { $0.copy?.state == .reading } }) { return capture }
         let used = Set(needs.compactMap { $0.parts.last(where: \.isReady) })
         let unserved = needs.filter { !$0.parts.contains(where: \.isReady) }
-        let missing: [CapturedRows] = self.wanted.filter { part in unserved.contains { part.serves($0.need) } }
-        guard missing.count < self.wanted.count else { return nil }
+        guard self.wanted.contains(where: { part in !unserved.contains { part.serves($0.need) } }) else { return nil }
         var next: [CapturedRows] = parts.filter(used.contains)
+        let waiting: [CapturedRows] = unserved.filter { !self.replaced.contains($0.reader.id) }.map(\.need)
+        let lasting: [Generation] = waiting.isEmpty ? [] : self.readers.filter { !self.replaced.contains($0.id) }
+        let missing: [CapturedRows] = CapturePlanner.union(of: lasting).filter { waiting.contains(where: $0.serves) }
         for var part in missing {
             let failed: CapturedRows? = parts.last { $0.copy?.state == .failed && $0.isCompatible(with: part) }
             let isAwaited: Bool = unserved.contains { self.awaited.contains($0.reader.id) && part.serves($0.need) }
