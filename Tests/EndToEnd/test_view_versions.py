@@ -108,6 +108,18 @@ class Queries(WithSums):
 
         self.assertIn("repeat the transaction", str(self.sql.notices))
 
+    def test_a_transaction_is_warned_if_all_views_of_its_database_were_created_again(self):
+        self.sums()
+        self.run_all("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE sum_a")
+        other = self.connect()
+        other.run(f"SET search_path = {self.schema}; DROP MATERIALIZED VIEW sum_a, sum_b")
+        self.until(lambda: not self.slots(), "the capture is gone")
+        other.run("CREATE MATERIALIZED VIEW sum_b AS SELECT sum(v) FROM b")
+
+        self.sql.run("TABLE sum_b; COMMIT")
+
+        self.assertIn("has been dropped; repeat the transaction", str(self.sql.notices))
+
     def test_a_batch_view_of_two_views_sees_whole_transactions(self):
         self.sums(slow="2 s")
         self.sql.run("CREATE MATERIALIZED VIEW pair (x, y) WITH (refresh = '1 s') AS FROM sum_a, sum_b")

@@ -51,6 +51,7 @@ extension ViewReaders {
             let reserved: [ServedSnapshot] = reads.reserved.compactMap { $0 as? ServedSnapshot }
             let others: [Member] = reads.held == nil ? [] : self.companions(of: bound, reads, at: now)
             let found = try self.choose(bound, others, fixed: fixed, reserved: reserved, cancellation, warn)
+            self.warningOfDrop(in: fixed, before: bound).map(warn)
             chosen = Dictionary(zip(bound.map(\.view.key.name), found)) { $1 }
             reads.reserved += found.dropFirst(bound.count).map { $0 as any Table }
         }
@@ -59,6 +60,19 @@ extension ViewReaders {
             reads.marks[name] = max(reads.marks[name] ?? .zero, (chosen[name] ?? member.newest).loadedAt)
         }
         return read.map { chosen[$0.view.key.name] ?? $0.table }
+    }
+
+    /// Returns a warning if an origin of a transaction's rows is gone, because an unrelated view may be its successor.
+    private func warningOfDrop(in fixed: [ServedSnapshot], before members: [Member]) -> String? {
+        for old in fixed {
+            guard let new = members.first(where: { !$0.newest.version.isRelated(to: old.version) }),
+                let catalog = self.follower.state.withLock({ $0.catalog }),
+                !Set(catalog.materializedViews.map(\.oid)).isSuperset(of: old.version.origins.keys)
+            else { continue }
+            return "the transaction can see a change in '\(new.view.name)' that it does not see in '\(old.summary)', "
+                + "because that view or its input has been dropped; repeat the transaction"
+        }
+        return nil
     }
 
     /// Returns the related views that other transactions have read, and keeps the versions of all related ones.
