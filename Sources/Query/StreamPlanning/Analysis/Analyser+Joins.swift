@@ -92,7 +92,7 @@ extension Analyser {
                 facts.cause ?? Facts.Cause(subject: subject + " without a time bound", help: help, range: place.range)
         }
         if let cause = facts.cause, let value = condition.conjuncts.first(where: \.isVolatile) {
-            throw Self.afterUpdates(self.identifiers.text(value), cause, at: value.range ?? place.range)
+            throw self.notRepeatable(value, cause, inView: self.rules.recomputesWindows, at: place.range)
         }
         return Node(plan, [left, right], place, .join(method), facts)
     }

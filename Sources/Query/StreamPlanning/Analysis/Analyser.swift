@@ -242,7 +242,16 @@ final class Analyser {
         )
     }
 
-    static func afterUpdates(_ subject: String, _ cause: Facts.Cause, at range: Range<Int>?) -> QueryError {
+    func notRepeatable(_ value: Expression, _ cause: Facts.Cause, inView: Bool, at range: Range<Int>?) -> QueryError {
+        var error: QueryError = Self.afterUpdates(self.identifiers.text(value), cause, at: value.range ?? range)
+        // A subquery would compute the time only once, so the rows of a view would not expire.
+        if inView, value.readsClock {
+            error.help = "use the current time only in comparisons such as ts > now() - INTERVAL '1 hour'"
+        }
+        return error
+    }
+
+    private static func afterUpdates(_ subject: String, _ cause: Facts.Cause, at range: Range<Int>?) -> QueryError {
         QueryError(
             "not-repeatable",
             "\(subject) cannot follow \(cause.subject), because a retraction could differ from the row that it retracts",

@@ -221,15 +221,9 @@ final class Lowering {
     func checkRepeatable(_ values: [Expression], over node: Node) {
         guard let cause = node.facts.cause, var value = values.first(where: \.isVolatile) else { return }
         while let inner = value.arguments.first(where: \.isVolatile) { value = inner }
-        var error: QueryError = Analyser.afterUpdates(
-            self.identifiers.text(value),
-            cause,
-            at: value.range ?? node.place.range
+        self.fail(
+            self.analyser.notRepeatable(value, cause, inView: self.options.recomputesWindows, at: node.place.range)
         )
-        if self.options.recomputesWindows, value.readsClock {
-            error.help = "use it only in comparisons such as ts > now() - INTERVAL '1 hour', or " + error.help
-        }
-        self.fail(error)
     }
 
     /// Appends a projection so that the stream outputs exactly the given columns.
