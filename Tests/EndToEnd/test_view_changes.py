@@ -296,6 +296,67 @@ class Files(OnOneNode):
         self.append("t", (1, 5))
         self.assertEqual(self.fresh("twice"), [(30,)])
 
+    def deploy(self, *views, check=True):
+        text = "".join(f"{view};\n" if view.startswith("SELECT") else f"CREATE OR REPLACE {view};\n" for view in views)
+        return self.weir("sql", "-f", self.write(f"{self.schema}.sql", f"SET search_path = {self.schema}; {self.table()};\n{text}"), check=check)
+
+    def test_a_file_renames_a_column_below_a_plain_view(self):
+        self.append("t", (1, 10))
+
+        for name in "amount", "revenue":
+            self.deploy(
+                f"MATERIALIZED VIEW sales AS SELECT k, sum(v) AS {name} FROM t GROUP BY k",
+                f"VIEW large AS SELECT {name} FROM sales WHERE {name} > 5",
+                f"MATERIALIZED VIEW best AS SELECT max({name}) AS n FROM large",
+            )
+
+        self.append("t", (1, 5))
+        self.assertEqual((self.fresh("best"), self.sql.value("SELECT revenue FROM large")), ([(15,)], "15"))
+
+    def test_a_file_renames_a_column_and_inserts_new_layers(self):
+        self.append("t", (1, 10))
+        self.deploy("MATERIALIZED VIEW low AS SELECT sum(v) AS a FROM t", "MATERIALIZED VIEW top AS SELECT a FROM low")
+
+        self.deploy(
+            "MATERIALIZED VIEW low AS SELECT sum(v) AS b FROM t",
+            "SELECT 1",
+            "VIEW plain AS SELECT 2 * b AS c FROM low",
+            "MATERIALIZED VIEW middle AS SELECT c + 1 AS d FROM plain",
+            "MATERIALIZED VIEW top AS SELECT d FROM middle",
+        )
+
+        self.assertEqual(self.fresh("top"), [(21,)])
+
+    def test_a_corrected_file_is_deployed_after_a_failed_rebuild(self):
+        def deploy(value, name):
+            return self.deploy(f"VIEW p AS SELECT {value} AS {name} FROM t", f"MATERIALIZED VIEW m AS SELECT sum({name}) FROM p", check=False)
+
+        self.append("t", (0, 6))
+        deploy("v", "a")
+        self.assertIn("zero", deploy("v / k", "b").stderr)
+
+        done = deploy("v + 1", "a")
+
+        self.assertEqual((done.returncode, self.fresh("m")), (0, [(7,)]), done.stderr)
+
+    def with_plain_view(self):
+        self.append("t", (0, 7))
+        self.run_all(self.table(), "CREATE MATERIALIZED VIEW m AS SELECT max(v) AS v FROM t", "CREATE VIEW p AS SELECT v FROM m")
+
+    def test_a_plain_view_takes_the_new_type_of_a_rebuilt_input(self):
+        self.with_plain_view()
+
+        self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT max(v) || '!' AS v FROM t")
+
+        self.assertEqual(self.sql.query("SELECT v, pg_typeof(v) FROM p"), [("7!", "text")])
+
+    def test_a_plain_view_keeps_its_type_if_the_rebuild_of_its_input_fails(self):
+        self.with_plain_view()
+
+        self.refuses("CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT max(v / k) || '!' AS v FROM t", "55000", "zero")
+
+        self.assertEqual(self.sql.value("SELECT v + 1 FROM p"), "8")
+
     def test_a_file_whose_later_definition_does_not_fit_changes_nothing(self):
         self.append("t", (1, 10))
         self.weir("sql", "-f", self.layers("amount"), *self.input)

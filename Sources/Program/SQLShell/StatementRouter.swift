@@ -185,8 +185,9 @@ package final class StatementRouter {
         defer { if hasAnnounced { Self.announce([], to: session) } }
         for (index, (outline, range)) in zip(statements.indices, statements) where !cancellation.isCancelled {
             // A setting could change the meaning of the definitions after it, so each run of them is announced alone.
-            if stores, index == statements.startIndex || statements[index - 1].outline.verb != "create" {
-                let run: [StatementOutline] = statements[index...].prefix { $0.outline.verb == "create" }.map(\.outline)
+            if stores, index == statements.startIndex || statements[index - 1].outline.separatesDefinitions {
+                let run: [StatementOutline] = statements[index...].prefix { !$0.outline.separatesDefinitions }
+                    .map(\.outline)
                 if run.dropFirst().contains(where: \.replacesView) {
                     Self.announce(run.filter(\.replacesView), to: session)
                     hasAnnounced = true

@@ -20,7 +20,9 @@ private final class SharedObject: Sendable {
     let object: StoredObject
     let awaited: [String]?
 
-    init(_ object: StoredObject) { (self.object, self.awaited) = (object, object.pending?.awaited) }
+    init(_ object: StoredObject) {
+        (self.object, self.awaited) = (object, object.pending?.awaited ?? object.deferred?.awaited)
+    }
 }
 
 /// The stored objects and secrets of a cluster at one moment.
@@ -132,10 +134,18 @@ extension CatalogState {
         guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
-        for (name, other) in self.byNamespace[.relation] ?? [:] where other.awaited?.contains(generation) == true {
-            self[.relation(name)]?.pending?.awaited.removeAll { $0 == generation }
-        }
+        for key in self.keys(awaiting: generation) { self[key]?.stopAwaiting(generation) }
         return true
+    }
+
+    private func keys(awaiting generation: String) -> [ObjectKey] {
+        (self.byNamespace[.relation] ?? [:]).filter { $1.awaited?.contains(generation) == true }.keys
+            .map(ObjectKey.relation)
+    }
+
+    /// Removes the definitions that wait for a generation which will never become current.
+    mutating func dropDefinitions(awaiting generation: String) {
+        for key in self.keys(awaiting: generation) where self[key]?.deferred != nil { self[key]?.deferred = nil }
     }
 
     /// Removes a pending generation, and also its view if that has no current one.
@@ -143,6 +153,7 @@ extension CatalogState {
     {
         guard var object = self[view], object.pending?.id == generation else { return false }
         object.pending = nil
+        self.dropDefinitions(awaiting: generation)
         if let failure {
             let message = String(decoding: failure.utf8.prefix(Self.failureBytesLimit), as: UTF8.self)
             object.failure = StoredObject.Failure(generation: generation, message: message)

@@ -9,6 +9,7 @@ package struct Deployment: Sendable {
         case create(StoredObject)
         /// Replaces the definition of a table, a plain view or a function.
         case define(Definition)
+        case defineLater(DeferredDefinition)
         /// Gives the generation with the same ID another definition, script and options, with which it keeps its rows.
         case alter(Generation)
         case rebuild(Generation)
@@ -101,7 +102,8 @@ extension CatalogState {
         for key in Self.closure(of: changed, { future[$0]?.requirements ?? [] }) {
             let (own, old) = (self[key], base[key])
             guard self.contains(key) == base.contains(key), own?.oid == old?.oid, own?.definition == old?.definition,
-                own?.replacement?.id == old?.replacement?.id, own?.current?.script == old?.current?.script
+                own?.replacement?.id == old?.replacement?.id, own?.current?.script == old?.current?.script,
+                own?.deferred == old?.deferred
             else { throw Self.outdated }
         }
         // Statements that run at the same time must not create a capture each.
@@ -133,6 +135,7 @@ extension CatalogState {
     package mutating func assume(_ step: Deployment.Step) {
         self.perform(step, isRoot: true)
         if let pending = self[step.key]?.replacement { self.promote(pending.id, of: step.key) }
+        if case .defineLater = step.action { self[step.key]?.adoptDeferredDefinition() }
     }
 
     private mutating func perform(_ step: Deployment.Step, isRoot: Bool) {
@@ -143,7 +146,8 @@ extension CatalogState {
         guard var object = self[step.key] else { return }
         switch step.action {
         case .keep, .create: return
-        case .define(let definition): object.definition = definition
+        case .define(let definition): (object.definition, object.deferred) = (definition, nil)
+        case .defineLater(let deferred): object.deferred = deferred
         case .alter(let generation) where generation.id == object.replacement?.id: object.pending?.adopt(generation)
         case .alter(let generation):
             // An unfinished replacement is no longer wanted, whereas a refresh continues.
@@ -156,6 +160,9 @@ extension CatalogState {
             if !isRoot { object.current?.isOutdated = true }
         }
         object.definition = (object.current ?? object.pending)?.definition ?? object.definition
+        if let earlier = self[step.key]?.pending?.id, earlier != object.pending?.id {
+            self.dropDefinitions(awaiting: earlier)
+        }
         if object != self[step.key] { self[step.key] = object }
     }
 }

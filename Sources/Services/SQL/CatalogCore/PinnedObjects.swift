@@ -54,6 +54,7 @@ package struct PinnedObjects: Sendable {
             var object = catalog[key]
             object?.current = nil
             object?.pending = nil
+            object?.deferred = nil
             object?.failure = nil
             let json = JSONValue(["key": .string(key.text), "row": object?.json])
             return "\n" + (isSQL ? Self.markers.sql : Self.markers.program) + json.text

@@ -9,6 +9,9 @@ extension StoredObject {
             "format": .count(CatalogRows.format), "kind": .string(self.kind.rawValue), "name": .string(self.name),
             "oid": .count(self.oid), "definition": (self.current ?? self.pending) == nil ? self.definition.json : nil,
             "current": self.current?.json, "pending": self.pending?.json,
+            "deferred": self.deferred.map {
+                JSONValue(["definition": $0.definition.json, "awaited": .array($0.awaited.map(JSONValue.string))])
+            },
             "failure": self.failure.map { JSONValue(strings: ["generation": $0.generation, "message": $0.message]) },
         ])
     }
@@ -32,6 +35,10 @@ extension StoredObject {
         else { return nil }
         var object = StoredObject(kind, name: name, definition)
         (object.current, object.pending) = (generations[0], generations[1])
+        if let deferred = json[member: "deferred"] {
+            guard let next = Definition(in: deferred) else { return nil }
+            object.deferred = DeferredDefinition(next, awaiting: deferred.list("awaited").compactMap(\.stringValue))
+        }
         object.failure = json[member: "failure"].map {
             Failure(generation: $0.string("generation") ?? "", message: $0.string("message") ?? "")
         }

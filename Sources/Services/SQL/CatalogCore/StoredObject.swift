@@ -59,6 +59,7 @@ package struct StoredObject: Hashable, Sendable {
     package var definition: Definition
     package var current: Generation?
     package var pending: Generation?
+    package var deferred: DeferredDefinition?
     package var failure: Failure?
 
     package init(_ kind: Kind, name: String, _ definition: Definition) {
@@ -72,7 +73,8 @@ package struct StoredObject: Hashable, Sendable {
 
     /// The objects that must exist for as long as this one does.
     package var requirements: [ObjectKey] {
-        let used = self.definition.dependencies + (self.pending?.definition.dependencies ?? [])
+        let next: Definition? = self.pending?.definition ?? self.deferred?.definition
+        let used = self.definition.dependencies + (next?.dependencies ?? [])
         return used.map(\.key) + (self.dot == nil || self.isCapture ? [] : [ObjectKey(.schema, self.schema)])
     }
 

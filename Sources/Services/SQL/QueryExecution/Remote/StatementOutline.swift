@@ -73,6 +73,9 @@ package struct StatementOutline {
         return start.starts(with: ["create", "or", "replace"]) && ["view", "materialized"].contains(start.last)
     }
 
+    /// Whether the statement can change the meaning of the definitions after it, without being one.
+    package var separatesDefinitions: Bool { self.isSetting || ["drop", "alter"].contains(self.verb) }
+
     package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }
 
     /// Whether the statement concerns a kind of object that only the stored catalog has.

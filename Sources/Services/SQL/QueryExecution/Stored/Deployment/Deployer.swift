@@ -116,7 +116,7 @@ struct Deployer: StatementComponent {
                 switch step.action {
                 case .create(let object): object.pending
                 case .rebuild(let generation): generation
-                case .keep, .define, .alter: nil
+                case .keep, .define, .defineLater, .alter: nil
                 }
             guard let new, !base.waitsForCapture(new), let capture = base.capture(of: new),
                 refreshed.insert(capture.key).inserted

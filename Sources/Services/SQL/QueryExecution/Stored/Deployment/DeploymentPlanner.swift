@@ -36,12 +36,7 @@ struct DeploymentPlanner: StatementComponent {
         (self.builder, self.base, self.future, self.keepsSnapshot) = (builder, base, base, keepsSnapshot)
         try base.checkRequirements(of: bound.object)
         guard let old = base[bound.object.key] else {
-            var object = bound.object
-            if let candidate = try bound.builder?.candidate() {
-                (object.pending, object.definition) = (candidate.generation, candidate.generation.definition)
-                self.warnings = candidate.warnings
-            }
-            self.deployment = Deployment([.init(object.key, .create(object))])
+            self.deployment = Deployment([try self.creation(of: bound)])
             return
         }
         let first = try self.step(from: old, to: bound, rebuilding: rebuilding, cause: nil)
@@ -50,15 +45,25 @@ struct DeploymentPlanner: StatementComponent {
         for dependent in base.dependents(of: old.key) {
             guard !self.cancellation.isCancelled else { throw .cancelled }
             // A repeated statement completes the rebuilds that an earlier one has left.
-            guard !isUnchanged || dependent.current?.isOutdated == true || !self.rebuilt.isEmpty else { continue }
+            guard !isUnchanged || self.completesRebuild(of: dependent) || !self.rebuilt.isEmpty else { continue }
             self.add(try self.step(ofDependent: dependent, after: old))
         }
+    }
+
+    /// Leaves an unfinished rebuild to a later statement of the file, which may correct the cause of its failure.
+    private func completesRebuild(of view: StoredObject) -> Bool {
+        guard view.current?.isOutdated == true else { return false }
+        guard let later = self.session.server?.laterDefinitions.keys(self.builder) else { return true }
+        return later.isDisjoint(with: self.base.ancestors(of: view).map(\.key) + [view.key])
     }
 
     private mutating func add(_ step: Deployment.Step) {
         self.deployment.steps.append(step)
         self.future.assume(step)
-        guard let old = self.base[step.key], let new = self.future[step.key] else { return }
+        guard let old = self.base[step.key], let new = self.future[step.key] else {
+            self.rebuilt[step.key] = self.future[step.key]?.current?.id
+            return
+        }
         if old.kind == .function
             ? new.definition.fields != old.definition.fields : !new.definition.keepsColumns(of: old.definition)
         {
@@ -74,7 +79,8 @@ struct DeploymentPlanner: StatementComponent {
         after root: StoredObject
     ) throws(QueryError) -> Deployment.Step {
         var object = old
-        object.definition = old.replacement?.definition ?? old.definition
+        let planned: StoredObject = old.kind == .view ? self.future[old.key] ?? old : old
+        object.definition = planned.replacement?.definition ?? planned.deferred?.definition ?? planned.definition
         let before = object.definition
         let visible = before.dependencies.map { self.reshaped.contains($0.key) ? .init($0.key, columnCount: .max) : $0 }
         guard old.kind == .materializedView || self.readsReshaped(old) else {
@@ -87,22 +93,8 @@ struct DeploymentPlanner: StatementComponent {
                 throw QueryError("unknown-column", "it would lose its column '\(field.name)'")
             }
             guard old.kind == .view else { return try self.step(from: old, to: bound, rebuilding: nil, cause: root) }
-            // A plain view changes at once, whereas the materialized views that it reads change when they are ready.
-            let waits = self.future.expansion(of: [old.key]).contains { self.rebuilt[$0] != nil }
-            guard !waits || fields.map(\.type) == before.fields.map(\.type) else {
-                throw QueryError("type-mismatch", "the types of its columns would change")
-            }
             bound.object.definition.fields = fields
-            bound.object.definition.dependencies = bound.object.definition.dependencies.map { new in
-                .init(
-                    new.key,
-                    columnCount: max(
-                        new.columnCount,
-                        waits ? before.dependencies.first { $0.key == new.key }?.columnCount ?? 0 : 0
-                    )
-                )
-            }
-            return .init(old.key, .define(bound.object.definition), because: "\(root.title) has changed")
+            return try self.step(ofPlain: old, to: bound.object.definition, after: root)
         } catch {
             guard error.cause == .query, error.code != "not-ready" else {
                 throw QueryError(error.code, error.message, help: error.help, cause: error.cause)
@@ -111,20 +103,53 @@ struct DeploymentPlanner: StatementComponent {
             throw QueryError(
                 "dependent-objects",
                 "cannot change \(root.title), because that would break \(old.title): \(error.message)",
-                help:
-                    old.kind == .view
-                    ? "change or drop '\(old.name)' first; to rename a column, add the new one before you remove the old one"
-                    : "change or drop '\(old.name)' first, or replace both in one file with weir sql --file"
+                help: "change or drop '\(old.name)' first, or replace both in one file with weir sql --file, "
+                    + "without SET, DROP or ALTER between them"
             )
         }
     }
 
-    /// Returns the step to the definition that the running file has for a dependent, if it can be taken at once.
+    /// Changes a plain view at once if its definition also suits the views below it until they are rebuilt.
+    private func step(
+        ofPlain old: StoredObject,
+        to new: Definition,
+        after root: StoredObject
+    ) throws(QueryError) -> Deployment.Step {
+        var new: Definition = new
+        let (before, reason) = (old.definition, "\(root.title) has changed")
+        let awaited: [String] = self.generations(awaitedBy: new)
+        guard !awaited.isEmpty else { return .init(old.key, .define(new), because: reason) }
+        guard new.text == before.text, new.fields.map(\.type) == before.fields.map(\.type) else {
+            guard try self.supportsDeferral() else {
+                throw QueryError("type-mismatch", "its columns would change, and some nodes run an older version")
+            }
+            return .init(old.key, .defineLater(DeferredDefinition(new, awaiting: awaited)), because: reason)
+        }
+        new.dependencies = new.dependencies.map { used in
+            let earlier: Int = before.dependencies.first { $0.key == used.key }?.columnCount ?? 0
+            return .init(used.key, columnCount: max(used.columnCount, earlier))
+        }
+        return .init(old.key, .define(new), because: reason)
+    }
+
+    private func generations(awaitedBy plain: Definition) -> [String] {
+        self.future.expansion(of: plain.dependencies.map(\.key)).compactMap {
+            self.rebuilt[$0] ?? self.future[$0]?.replacement?.id
+        }
+    }
+
+    private func supportsDeferral() throws(QueryError) -> Bool {
+        if self.session.options.offline != nil { return true }
+        return try self.builder.server.views.supportsNamedLookups()
+    }
+
+    /// Returns the step to the definition that the running file has for a dependent.
     private mutating func laterStep(
         of old: StoredObject,
         after root: StoredObject
     ) throws(QueryError) -> Deployment.Step? {
-        guard let object = try self.session.server?.laterDefinitions.object(replacing: old, self.builder),
+        guard let later = self.session.server?.laterDefinitions,
+            let object = try later.object(replacing: old, self.builder),
             try self.builder.server.views.supportsLayers()
         else { return nil }
         let earlier: [String] = exchange(&self.warnings, with: [])
@@ -132,13 +157,20 @@ struct DeploymentPlanner: StatementComponent {
         let notice: String = "\(old.title) takes its later definition now, because \(root.title) changes"
         defer { self.warnings = earlier + [notice] + self.warnings }
         do throws(QueryError) {
+            for input in try later.newViews(readBy: object, in: self.future, self.builder) {
+                let bound = try self.builder.rebind(input, in: self.future, seeing: nil)
+                try self.future.checkRequirements(of: bound.object)
+                // A new materialized view is removed if it fails, and a plain view would remain without it.
+                let below: [StoredObject] = self.future.ancestors(of: bound.object)
+                if input.kind == .view, let new = below.first(where: { $0.current != nil && self.base[$0.key] == nil })
+                {
+                    throw QueryError("unsupported", "\(input.title) is new, and so is its input '\(new.name)'")
+                }
+                self.add(try self.creation(of: bound))
+            }
             let bound = try self.builder.rebind(object, in: self.future, seeing: nil)
             try self.future.checkRequirements(of: bound.object)
-            // A plain view would name columns that its input has only once it is rebuilt.
-            let inputs: [ObjectKey] = bound.object.definition.dependencies.map(\.key)
-            guard old.kind != .view || self.future.expansion(of: inputs).allSatisfy({ self.rebuilt[$0] == nil }) else {
-                return nil
-            }
+            if old.kind == .view { return try self.step(ofPlain: old, to: bound.object.definition, after: root) }
             return try self.step(from: old, to: bound, rebuilding: nil, cause: nil)
         } catch {
             guard error.cause == .query, error.code != "not-ready" else {
@@ -156,6 +188,16 @@ struct DeploymentPlanner: StatementComponent {
     }
 
     // MARK: One object
+
+    private mutating func creation(of bound: DefinitionBuilder.Bound) throws(QueryError) -> Deployment.Step {
+        var object: StoredObject = bound.object
+        if let candidate = try bound.builder?.candidate() {
+            (object.pending, object.definition) = (candidate.generation, candidate.generation.definition)
+            if !self.rebuilt.isEmpty { object.pending?.awaited = self.awaited(by: candidate.generation) }
+            self.warnings += candidate.warnings
+        }
+        return .init(object.key, .create(object))
+    }
 
     private mutating func step(
         from old: StoredObject,

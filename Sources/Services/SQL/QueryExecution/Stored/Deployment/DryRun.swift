@@ -81,7 +81,7 @@ final class DryRun: Sendable {
                 switch step.action {
                 case .keep: .unchanged
                 case .create: .created
-                case .define, .alter: .altered
+                case .define, .defineLater, .alter: .altered
                 case .rebuild: .rebuilt
                 }
             if object.pending != nil || object.current?.script != base[step.key]?.current?.script {

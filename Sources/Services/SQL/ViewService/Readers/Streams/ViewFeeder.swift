@@ -56,6 +56,7 @@ final class ViewFeeder: Sendable {
     private func run() {
         let follower: ViewFollower = self.readers.follower
         var (checkedAt, warnedAt, warning) = (Duration.zero, Duration.zero, String?.none)
+        var job: UInt64?
         while let feeds = self.feeds.withLock({ $0 }) {
             var pause: Int64 = Self.pauseMilliseconds
             let (followed, round, contactAt) = follower.state.withLock {
@@ -67,6 +68,8 @@ final class ViewFeeder: Sendable {
                 pause = min(pause, next)
                 self.readers.hurryJobs(of: lagging.map(\.view))
             }
+            // The warnings of a job do not concern its replacement.
+            if exchange(&job, with: followed?.job?.id) != job { (checkedAt, warnedAt) = (.zero, .zero) }
             if follower.clock.now - checkedAt >= Self.warningInterval || warning != nil {
                 checkedAt = follower.clock.now
                 let found: String? = self.findWarning()
