@@ -20,4 +20,7 @@ package enum HeapMemory {
     /// The allocator would otherwise retain it until the process exits. This takes milliseconds, during which other
     /// threads that allocate may block.
     package static func returnFree() { if OperatingSystem.simulated == nil { weir_return_free_memory() } }
+
+    /// Returns the part of the calling thread's stack that only earlier, deeper calls have used.
+    package static func returnUnusedStack() { if OperatingSystem.simulated == nil { weir_return_unused_stack() } }
 }

@@ -27,7 +27,12 @@ package final class Tenant: Sendable {
     private let activity: (words: MappedWords, place: Int)
     private let state = Mutex(State())
 
-    package init(activity words: MappedWords, place: Int) { self.activity = (words, place) }
+    /// Returns the number of tenants in the process.
+    package let count: @Sendable () -> Int
+
+    package init(activity words: MappedWords, place: Int, count: @escaping @Sendable () -> Int) {
+        (self.activity, self.count) = ((words, place), count)
+    }
 
     /// Runs `body` for the given tenant, or for the process as a whole.
     package static func run<Value>(as tenant: Tenant?, _ body: () -> Value) -> Value {

@@ -7,10 +7,12 @@
 #include <sched.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -157,6 +159,19 @@ void weir_return_large_blocks(int bytes) {
 }
 
 void weir_return_free_memory(void) { malloc_trim(0); }
+
+void weir_return_unused_stack(void) {
+    pthread_attr_t attributes;
+    if (pthread_getattr_np(pthread_self(), &attributes) != 0) return;
+    void *lowest = NULL;
+    size_t size = 0;
+    int failure = pthread_attr_getstack(&attributes, &lowest, &size);
+    pthread_attr_destroy(&attributes);
+    /* The margin covers this frame, the red zone and the call of madvise. */
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), start = (uintptr_t)lowest;
+    uintptr_t end = ((uintptr_t)__builtin_frame_address(0) & ~(page - 1)) - 2 * page;
+    if (failure == 0 && end > start && end < start + size) madvise(lowest, end - start, MADV_DONTNEED);
+}
 
 extern char **environ;
 

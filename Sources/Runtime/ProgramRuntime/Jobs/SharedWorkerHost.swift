@@ -63,7 +63,7 @@ package final class SharedWorkerHost: Sendable {
     }
 
     private func start(at place: Int, _ run: @escaping @Sendable (Tenant) throws -> Void) {
-        let tenant = Tenant(activity: self.activity, place: place)
+        let tenant = Tenant(activity: self.activity, place: place) { self.tenants.withLock { $0.count } }
         self.tenants.withLock { $0[place] = tenant }
         let finish: @Sendable ((any Error)?) -> Void = { error in
             if let error { self.send(.log(place: place, "error: \(error)")) }

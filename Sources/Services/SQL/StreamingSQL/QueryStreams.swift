@@ -224,6 +224,8 @@ struct PlannedStreamQuery: PlannedStream {
 
     var viewTraits: RowTraits { self.views.first?.traits ?? RowTraits() }
 
+    var readsOnlyViews: Bool { self.lowered.tables.allSatisfy { $0.ownSource is ViewSource } }
+
     var capturedParts: [CapturedRows] {
         zip(self.lowered.query.sources, self.lowered.tables).compactMap { source, table in
             var part = (table.ownSource as? ViewSource)?.part

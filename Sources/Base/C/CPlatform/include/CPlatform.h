@@ -57,6 +57,9 @@ void weir_return_large_blocks(int bytes);
 /* Returns malloc's free memory to the kernel. */
 void weir_return_free_memory(void);
 
+/* Returns the pages of the calling thread's stack that only deeper calls have used to the kernel. */
+void weir_return_unused_stack(void);
+
 /* Creates a close-on-exec pipe, with the read end in `ends[0]`. Returns 0 or an errno. */
 int weir_make_pipe(int ends[2]);
 

@@ -19,7 +19,8 @@ extension StreamJob {
         }
         let (now, isBounded) = (self.now, self.endpoints.sources.areBounded)
         // A bounded stream warns at its end, when the counts are final.
-        if hasEnded || !isBounded { self.warnings.logOnce(.nilKeys, self.flowDiagnosis.nilKeys) }
+        let hasNilKeys: Bool = self.counters.operatorFindings.contains { $0.nilKeyCount > 0 }
+        if hasNilKeys, hasEnded || !isBounded { self.warnings.logOnce(.nilKeys, self.flowDiagnosis.nilKeys) }
         let hasWaited = !isBounded && now - (firstRecordAt ?? now) >= Self.missingFieldMilliseconds
         if !hasFailed, hasEnded || hasWaited { self.warnings.logOnce(.missingFields, self.missingFields?.text) }
         // Check the time unit first, because a wrong unit can also make event times appear to be in the future.

@@ -51,6 +51,9 @@ package struct ViewStreamOptions: Sendable {
     /// The number of each source's table, if the stream is a capture whose tables join and fail separately.
     package var tableNumbers: [Int] = []
 
+    /// Whether the sources announce all changes, and no operator waits for a time, so that ticks only update the status.
+    package var isWokenByInput: Bool = false
+
     /// Whether the freshness is below the default, so that a quick reaction matters more than the cost of idling.
     var isUrgent: Bool { self.freshness < 500 }
 
@@ -64,6 +67,9 @@ package struct ViewStreamOptions: Sendable {
 extension StreamRunner {
     /// The interval between an idle view's ticks, which always exceeds that between two scans of files.
     private static let idleTickMilliseconds: (standard: Int64, urgent: Int64) = (1_000, 520)
+
+    /// The share of each view of a process in the interval between the ticks of the resting ones, and its limit.
+    private static let restingTickMilliseconds: (perView: Int64, limit: Int64) = (20, 4_000)
 
     /// The interval between an idle view's checkpoints, which is shorter if they release the log of a database.
     private static let idleCheckpointMilliseconds: (standard: Int64, releasing: Int64) = (600_000, 30_000)
@@ -144,12 +150,24 @@ extension StreamRunner {
             now: now
         )
         if self.view?.schedule.isResting != wasResting { self.paceSources(options, isResting: wasResting == false) }
+        if self.view?.schedule.isResting == true, !exchange(&self.hasRested, with: true), self.job.tenant != nil {
+            // Planning and the first checkpoints need more memory than a small view keeps.
+            HeapMemory.returnUnusedStack()
+            HeapMemory.returnFree()
+        }
         let isRunning = self.job.state.withLock { [schedule = self.view?.schedule] state in
             state.viewSchedule = schedule
             return state.phase == .running && !state.isStopping
         }
         guard wasIdle, self.view?.schedule.isIdle == true, isRunning else { return Self.tickMilliseconds }
-        return options.isUrgent ? Self.idleTickMilliseconds.urgent : Self.idleTickMilliseconds.standard
+        let interval: Int64 = options.isUrgent ? Self.idleTickMilliseconds.urgent : Self.idleTickMilliseconds.standard
+        guard options.isWokenByInput, self.view?.schedule.isResting == true, let count = self.job.tenant?.count() else {
+            return interval
+        }
+        return max(
+            interval,
+            min(Int64(count) * Self.restingTickMilliseconds.perView, Self.restingTickMilliseconds.limit)
+        )
     }
 
     /// Records in a manifest what the sources had processed before its barrier was requested.

@@ -61,6 +61,7 @@ struct StreamRunner {
     let transactionalGroups: [[Int]]
     let separateTables: SeparateTables
     var view: (schedule: ViewSchedule, input: ViewInput)?
+    var hasRested: Bool = false
 
     /// The interval between ticks.
     static let tickMilliseconds: Int64 = 100

@@ -62,6 +62,9 @@ final class StreamProgramRun: ManagedRun {
     private static let tickMilliseconds: Int64 = 50
     private static let aliveMilliseconds: Int64 = 1_000
 
+    /// The longest pause for a running view, which just exceeds the interval between its worker's reports.
+    private static let steadyMilliseconds: Int64 = 3_200
+
     init(
         _ job: JobCatalog.Job,
         runner: any ProgramRunner,
@@ -187,7 +190,7 @@ final class StreamProgramRun: ManagedRun {
             self.showSituation(runState)
             // A running view has only long timeouts, and its worker's reports wake this thread anyway.
             let isSteady = self.program.isView && runState.supervisor.place != nil && self.copies.isEmpty
-            let pause = isSteady ? 2 * Self.aliveMilliseconds : Self.tickMilliseconds
+            let pause = isSteady ? Self.steadyMilliseconds : Self.tickMilliseconds
             if !runState.isOver { self.wakeup.wait(milliseconds: pause) }
         }
         if let ending = runState.ending { end(ending) }

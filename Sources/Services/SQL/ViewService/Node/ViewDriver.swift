@@ -53,7 +53,8 @@ final class ViewDriver {
     /// Whether no view waits for a job, so that a change of the jobs can wait for the next regular round.
     private(set) var isSettled = false
 
-    private static let idleMilliseconds: Int64 = 1_000
+    /// The interval between rounds without a change, which grows with their cost.
+    private static let idleMilliseconds: (least: Int64, perView: Int64, most: Int64) = (1_000, 15, 3_000)
     private static let retryMilliseconds: Int64 = 100
     private static let sampleInterval = Duration.seconds(5)
 
@@ -165,7 +166,8 @@ final class ViewDriver {
         guard reconciler.slotCount != nil else { return Self.retryMilliseconds }
         self.isSettled = steps.isEmpty && views.allSatisfy { $0.pending == nil }
         let waits = views.compactMap { $0.current?.refreshDueAt }.map { $0 - now }.filter { $0 > 0 }
-        return (waits + [Self.idleMilliseconds]).min()
+        let (least, perView, most) = Self.idleMilliseconds
+        return (waits + [self.isSettled ? min(max(Int64(views.count) * perView, least), most) : least]).min()
     }
 
     private func examineCaptures(

@@ -27,6 +27,8 @@ package protocol PlannedStream {
     var timedSources: [Int] { get }
     /// What the rows of a materialized view guarantee to the streams that read them.
     var viewTraits: RowTraits { get }
+    /// Whether all unbounded sources are materialized views or captures.
+    var readsOnlyViews: Bool { get }
     /// The columns that a view reads from a capture.
     var capturedParts: [CapturedRows] { get }
     /// Whether rows enter or leave as time passes, and whether any other expression reads the current time.

@@ -153,6 +153,8 @@ struct StreamQueryRunner: StatementComponent {
             )
             (view.alarmCount, view.lastingWarning) = (planned.alarmCount, planned.clockWarning)
             view.tableNumbers = planned.tableNumbers
+            view.isWokenByInput =
+                planned.readsOnlyViews && !planned.followsClock && planned.timedSources.isEmpty && $0.retain == nil
             if let inputs = planned.inputs {
                 (view.versionCount, view.inputVersion) = ({ inputs.versionCount }, inputs.version)
             }
