@@ -1,0 +1,34 @@
+import CatalogCore
+import Columns
+import Foundation
+import Testing
+
+struct DeferredDefinitionTests {
+    private var state = CatalogState()
+    private let (input, view) = (ObjectKey.relation("m"), ObjectKey.relation("p"))
+    private var types: [SQLType]? { self.state[self.view]?.definition.fields.map(\.type) }
+
+    init() throws {
+        let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        let rows: [(key: ObjectKey, row: [UInt8]?)] = try [self.input, self.view].map {
+            ($0, Array(try Data(contentsOf: tests.appending(path: "Released/deferred-view/\($0.name).json"))))
+        }
+        CatalogHead(nil).apply(rows, version: 1, to: &self.state)
+    }
+
+    @Test mutating func `a stored plain view changes together with its input`() throws {
+        #expect(self.types != [.text])
+
+        self.state.promote(try #require(self.state[self.input]?.pending?.id), of: self.input)
+
+        #expect(self.types == [.text] && self.state[self.view]?.deferred == nil)
+    }
+
+    @Test mutating func `a plain view keeps its definition if the rebuild is discarded`() throws {
+        let before = self.types
+
+        self.state.discard(try #require(self.state[self.input]?.pending?.id), of: self.input, failure: nil)
+
+        #expect(self.types == before && self.state[self.view]?.deferred == nil)
+    }
+}
