@@ -138,6 +138,20 @@ class Streams(WithSums):
         self.kill_workers()
         self.assert_equal_pairs(lambda: self.sql.query("TABLE pair"))
 
+    def test_a_view_of_two_inputs_that_combine_the_same_two_sources_advances_without_skew(self):
+        self.append("t", (1, 1))
+        self.run_all(self.table(), "CREATE MATERIALIZED VIEW sum_t AS SELECT sum(v) AS s FROM t")
+        for name, freshness in ("quick", "500 ms"), ("slow", "2 s"):
+            self.sql.run(f"""CREATE MATERIALIZED VIEW {name} WITH (freshness = '{freshness}')
+                AS SELECT sum(s) AS s FROM (SELECT v AS s FROM a UNION ALL FROM sum_t)""")
+        self.view("pair", "SELECT max(s) AS x, min(s) AS y FROM (FROM quick UNION ALL FROM slow)")
+
+        def read():
+            self.append("t", (1, 1))
+            return self.sql.query("TABLE pair")
+
+        self.assert_equal_pairs(read)
+
     def test_a_refresh_under_load_includes_all_earlier_transactions(self):
         self.sums(slow="1 h")
         with self.load():

@@ -22,9 +22,6 @@ package struct InputOrigins {
     /// A view that has a common ancestor with another input, which no version reveals.
     package private(set) var unversioned: StoredObject?
 
-    /// Whether two inputs combine the same independent sources, each in its own order, so that they may never meet.
-    package private(set) var mayCross = false
-
     /// Examines the objects that a query names.
     ///
     /// `capture` returns the capture from which a view reads its tables, or the stream itself for nil, and `database`
@@ -64,13 +61,6 @@ package struct InputOrigins {
                 let shared: [Origin] = input.paths.keys.filter { other.paths[$0] != nil }
                 self.areRelated = self.areRelated || !shared.isEmpty
                 let isHidden: Bool = shared.contains { input.paths[$0] != other.paths[$0] }
-                let ancestors = { (origin: Origin) in
-                    if case .view(let key) = origin { Set(known[key, default: [:]].keys) } else { [origin] as Set }
-                }
-                let sources = Set(shared.filter { ancestors($0).count == 1 })
-                if sources.count > 1, !shared.contains(where: { ancestors($0).isSuperset(of: sources) }) {
-                    self.mayCross = true
-                }
                 if isHidden { self.unversioned = self.unversioned ?? input.view }
             }
         }

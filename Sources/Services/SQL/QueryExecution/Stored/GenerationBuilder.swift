@@ -142,9 +142,7 @@ struct GenerationBuilder: StatementComponent {
         let expansion = ViewExpansion(request: self.request, catalog: self.scope.catalog)
         if rules.contains(.sharesVersions) {
             let plain = try self.candidate(with: rules, expanding: [], sharesDeadLetters: sharesDeadLetters)
-            let origins: InputOrigins = self.origins(capture: plain.generation.capture?.name)
-            let expands: Bool = origins.mayCross && (try? expansion.views(below: self.view, keeping: [])) != nil
-            if origins.unversioned == nil, !expands { return plain }
+            if self.origins(capture: plain.generation.capture?.name).unversioned == nil { return plain }
         }
         let expands = !job.isBatch && rules.contains(.followsViews) && !options.allowsSkew
         var expanded = expands ? try expansion.views(below: self.view, keeping: []) : []

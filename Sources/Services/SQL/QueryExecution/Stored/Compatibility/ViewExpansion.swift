@@ -6,7 +6,7 @@ internal import StreamFormats
 
 /// The rewriting of materialized views as plain ones, for a stream that would otherwise see an ancestor twice.
 ///
-/// It plans the views of 0.5.0 again, and those whose inputs may have no common version.
+/// It plans the views of 0.5.0 again, and those whose inputs read one database through different slots.
 struct ViewExpansion: StatementComponent {
     let request: StatementRequest
     let catalog: CatalogState
