@@ -86,6 +86,15 @@ class PythonOnNodes(harness.WithCluster):
 
         serving.eventually(lambda: self.sql("SELECT twice(n) FROM total") == ["84"], "the view has both rows")
 
+    def test_a_view_with_a_function_runs_alone(self):
+        rows, before = self.write("lone.jsonl", '{"x": 1}\n'), len(nodes.workers_of(self.nodes))
+        self.sql(f"""CREATE FUNCTION doubled(x BIGINT) RETURNS BIGINT LANGUAGE python IMMUTABLE AS 'code.py:double';
+                     CREATE TABLE lone (x BIGINT) WITH (path = '{rows}', follow = true);""")
+
+        self.sql("".join(f"CREATE MATERIALIZED VIEW lone_{name} AS SELECT sum(doubled(x)) FROM lone;" for name in "ab"))
+
+        self.assertEqual(len(nodes.workers_of(self.nodes)), before + 2)
+
     def test_a_view_is_rebuilt_when_its_function_changes(self):
         rows = self.write("one.jsonl", '{"x": 1}\n')
         scaled = "CREATE OR REPLACE FUNCTION scaled(x BIGINT) RETURNS BIGINT LANGUAGE python IMMUTABLE AS 'scale.py:f';"
