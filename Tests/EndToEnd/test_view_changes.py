@@ -298,7 +298,8 @@ class Files(OnOneNode):
 
     def deploy(self, *views, check=True):
         text = "".join(f"{view};\n" if view.startswith("SELECT") else f"CREATE OR REPLACE {view};\n" for view in views)
-        return self.weir("sql", "-f", self.write(f"{self.schema}.sql", f"SET search_path = {self.schema}; {self.table()};\n{text}"), check=check)
+        path = self.write(f"{self.schema}.sql", f"SET search_path = {self.schema}; {self.table()};\n{text}")
+        return self.weir("sql", "-f", path, check=check)
 
     def test_a_file_renames_a_column_below_a_plain_view(self):
         self.append("t", (1, 10))
@@ -329,7 +330,8 @@ class Files(OnOneNode):
 
     def test_a_corrected_file_is_deployed_after_a_failed_rebuild(self):
         def deploy(value, name):
-            return self.deploy(f"VIEW p AS SELECT {value} AS {name} FROM t", f"MATERIALIZED VIEW m AS SELECT sum({name}) FROM p", check=False)
+            views = f"VIEW p AS SELECT {value} AS {name} FROM t", f"MATERIALIZED VIEW m AS SELECT sum({name}) FROM p"
+            return self.deploy(*views, check=False)
 
         self.append("t", (0, 6))
         deploy("v", "a")
