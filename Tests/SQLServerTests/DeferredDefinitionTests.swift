@@ -5,7 +5,9 @@ import Testing
 
 struct DeferredDefinitionTests {
     private var state = CatalogState()
-    private let (input, view) = (ObjectKey.relation("m"), ObjectKey.relation("p"))
+    private let input = ObjectKey.relation("m")
+    private let view = ObjectKey.relation("p")
+    private var rebuild: String { self.state[self.input]?.pending?.id ?? "" }
     private var types: [SQLType]? { self.state[self.view]?.definition.fields.map(\.type) }
 
     init() throws {
@@ -16,18 +18,18 @@ struct DeferredDefinitionTests {
         CatalogHead(nil).apply(rows, version: 1, to: &self.state)
     }
 
-    @Test mutating func `a stored plain view changes together with its input`() throws {
+    @Test mutating func `a stored plain view changes together with its input`() {
         #expect(self.types != [.text])
 
-        self.state.promote(try #require(self.state[self.input]?.pending?.id), of: self.input)
+        self.state.promote(self.rebuild, of: self.input)
 
         #expect(self.types == [.text] && self.state[self.view]?.deferred == nil)
     }
 
-    @Test mutating func `a plain view keeps its definition if the rebuild is discarded`() throws {
+    @Test mutating func `a plain view keeps its definition if the rebuild is discarded`() {
         let before = self.types
 
-        self.state.discard(try #require(self.state[self.input]?.pending?.id), of: self.input, failure: nil)
+        self.state.discard(self.rebuild, of: self.input, failure: nil)
 
         #expect(self.types == before && self.state[self.view]?.deferred == nil)
     }
