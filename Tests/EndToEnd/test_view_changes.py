@@ -242,7 +242,7 @@ class Rebuilds(OnOneNode):
 
         self.until(lambda: self.sql.value("TABLE m") == "6" and "earlier definitions" in str(self.sql.notices), "reads warn")
         self.sql.run("CREATE OR REPLACE VIEW p AS SELECT v FROM t")
-        self.assertIsNone(self.status("m", "warnings"))
+        self.assertEqual((self.status("m", "warnings"), self.status("m", "error")), (None, None))
 
     def test_a_cycle_is_refused_with_its_path(self):
         self.run_all("CREATE VIEW a AS SELECT 1 AS x", "CREATE VIEW b AS FROM a", "CREATE VIEW c AS FROM b")
@@ -340,6 +340,35 @@ class Files(OnOneNode):
         done = deploy("v + 1", "a")
 
         self.assertEqual((done.returncode, self.fresh("m")), (0, [(7,)]), done.stderr)
+
+    def deploy_scaled(self, factor, divisor, check=True):
+        return self.deploy(
+            f"VIEW base AS SELECT v * {factor} AS v{factor}, {divisor} AS k FROM t",
+            f"MATERIALIZED VIEW scaled AS SELECT max(v{factor}) AS x FROM base",
+            f"VIEW unscaled AS SELECT x / {factor} AS x FROM scaled",
+            f"MATERIALIZED VIEW ratio AS SELECT sum(v{factor} / k) FROM base",
+            check=check,
+        )
+
+    def test_a_failed_rebuild_does_not_leave_half_of_the_edit_of_other_views(self):
+        self.append("t", (0, 10))
+        self.deploy_scaled(1, "1")
+
+        self.assertIn("zero", self.deploy_scaled(100, "k", check=False).stderr)
+
+        self.until(lambda: self.sql.value("TABLE scaled") == "1000", "the other rebuild ends")
+        self.assertEqual(self.sql.value("TABLE unscaled"), "10")
+
+    def test_repeating_a_file_completes_its_failed_rebuild_as_the_warning_advises(self):
+        self.append("t-bad", (0, 10))
+        self.append("t", (5, 10))
+        self.deploy_scaled(1, "1")
+        self.deploy_scaled(100, "k", check=False)
+        self.until(lambda: self.sql.value("TABLE ratio") and "repeat the statement or the file" in str(self.sql.notices), "reads warn")
+
+        self.deploy_scaled(100, "k + 5")
+
+        self.assertEqual(self.fresh("ratio"), [(300,)])
 
     def with_plain_view(self):
         self.append("t", (0, 7))

@@ -152,6 +152,7 @@ extension CatalogState {
         case .alter(let generation):
             // An unfinished replacement is no longer wanted, whereas a refresh continues.
             if object.replacement != nil { object.pending = nil }
+            if object.current?.isOutdated == true { object.failure = nil }
             object.current?.adopt(generation)
             object.pending?.adopt(generation)
         case .rebuild(let generation):

@@ -80,9 +80,8 @@ extension StoredObject {
             let cause = self.failure.map { ": \($0.message)" } ?? ""
             let text =
                 "it still follows the earlier definitions of its inputs, because its rebuild has not completed\(cause)"
-            warnings.append(
-                HealthWarning(.changedDefinitions, .problem, text + "; ALTER MATERIALIZED VIEW … REBUILD repeats it")
-            )
+            let advice: String = "; repeat the statement or the file that changed them"
+            warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
         if let moved = self.oldAddressWarning(in: catalog) { warnings.append(moved) }
         if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }

@@ -46,7 +46,11 @@ struct DeploymentPlanner: StatementComponent {
             guard !self.cancellation.isCancelled else { throw .cancelled }
             // A repeated statement completes the rebuilds that an earlier one has left.
             guard !isUnchanged || self.completesRebuild(of: dependent) || !self.rebuilt.isEmpty else { continue }
-            self.add(try self.step(ofDependent: dependent, after: old))
+            if !isUnchanged, let edited = self.editedStep(of: dependent, after: old) {
+                self.add(edited)
+            } else {
+                self.add(try self.step(ofDependent: dependent, after: old))
+            }
         }
     }
 
@@ -73,6 +77,18 @@ struct DeploymentPlanner: StatementComponent {
     }
 
     // MARK: Dependents
+
+    /// Returns the step to a dependent's edited definition, so that a failed rebuild cannot leave half of an edit.
+    private mutating func editedStep(of old: StoredObject, after root: StoredObject) -> Deployment.Step? {
+        guard let object = try? self.session.server?.laterDefinitions.object(replacing: old, self.builder),
+            object.definition.text != (old.replacement?.definition ?? old.definition).text
+        else { return nil }
+        // The definition may need other statements of the file, which must then run first.
+        var attempt: Self = self
+        guard let step = try? attempt.laterStep(of: old, after: root) else { return nil }
+        self = attempt
+        return step
+    }
 
     private mutating func step(
         ofDependent old: StoredObject,
