@@ -51,13 +51,15 @@ struct DatabaseQueue: Sendable {
     /// Removes the next changes if they belong to the member.
     mutating func take(for member: Int) -> [DatabaseFormat.Message] {
         guard let first = self.transactions.first, first.entries.first?.member == member else { return [] }
-        let taken = first.entries.prefix(Self.pollLimit).prefix { $0.member == member }.map(\.message)
+        let next = first.entries.prefix(Self.pollLimit).prefix { $0.member == member }.map(\.message)
+        // A truncation is a batch of its own, as it is in the decoder of PostgreSQL.
+        let taken = next.prefix(max(next.firstIndex { $0.weight == .min } ?? next.count, 1))
         self.transactions[0].entries = first.entries.dropFirst(taken.count)
         self.allowsBarrier = taken.count == first.entries.count
         if self.allowsBarrier {
             self.transactions.removeFirst()
             (self.position, self.confirmedAt) = (first.end, first.confirmedAt ?? self.confirmedAt)
         }
-        return taken
+        return Array(taken)
     }
 }
