@@ -61,11 +61,9 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
     /// The maximum number of fields that a message names.
     private static var fieldLimit: Int { 5 }
 
-    /// The probe on the first edge of each operator, in the same order as ``findings``.
-    private var probes: [StepProbe?] {
-        let producers = [StreamGraph.Producer.source(0)] + self.graph.stages.indices.map { .stage($0) }
-        return producers.map { producer in self.graph.outputs(of: producer).first.flatMap { self.graph.edges[$0].probe }
-        }
+    /// Returns the probe on the first edge of the operator with an index in ``findings``.
+    private func probe(ofOperator index: Int) -> StepProbe? {
+        self.graph.outputs(of: index == 0 ? .source(0) : .stage(index - 1)).first.flatMap { self.graph.edges[$0].probe }
     }
 
     /// A description of the first operator that has received records but emitted none since the stream started.
@@ -77,14 +75,14 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
             let option = self.graph.sources[0].isExternal ? "on_error" : ":on-error"
             return "all records have failed, and \(option) has skipped \(Self.records(self.rejectedCount))"
         }
-        for (index, (probe, found)) in zip(self.probes, self.findings).enumerated() {
+        for (index, found) in self.findings.prefix(self.graph.stages.count + 1).enumerated() {
             if index > 0, found.takenCount > 0, found.steps.received == 0 {
                 let stage = self.graph.stages[index - 1]
                 guard let name = Self.name(of: stage.keyed?.operation) else { continue }
                 return "the \(name) on line \(self.line(stage.range)) has received \(Self.records(found.takenCount)) "
                     + "and emitted nothing so far"
             }
-            if let probe, found.steps.received > 0, found.steps.passed == 0 {
+            if found.steps.received > 0, found.steps.passed == 0, let probe = self.probe(ofOperator: index) {
                 return self.text(of: probe, dropping: found.steps)
             }
         }
@@ -106,6 +104,10 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
 
     /// A warning about the fields that the program reads but that are missing from every sampled record.
     package var missingFields: HealthWarning? {
+        let hasSample: Bool = self.findings.contains { found in
+            found.steps.examined > 0 || found.steps.siblings.contains { $0.examined > 0 }
+        }
+        guard hasSample else { return nil }
         var inputs = self.graph.edges.map { Input($0, Flow()) }
         var sampled: [Int] = []
         for (index, found) in self.findings.enumerated() {
