@@ -45,6 +45,11 @@ class OnOneNode(WithViews):
         self.sql.run(f"REFRESH MATERIALIZED VIEW {view}")
         return sorted(tuple(value and int(value) for value in row) for row in self.sql.query(f"TABLE {view}"))
 
+    def deploy(self, *views, check=True):
+        text = "".join(f"{view};\n" if view.startswith("SELECT") else f"CREATE OR REPLACE {view};\n" for view in views)
+        path = self.write(f"{self.schema}.sql", f"SET search_path = {self.schema}; {self.table()};\n{text}")
+        return self.weir("sql", "-f", path, check=check)
+
     def with_history(self, query="SELECT sum(v) AS s FROM t", *others):
         """Creates a view of 1 and 10, and removes the file with the first of these values."""
         self.append("t-old", (1, 1))
@@ -244,6 +249,16 @@ class Rebuilds(OnOneNode):
         self.sql.run("CREATE OR REPLACE VIEW p AS SELECT v FROM t")
         self.assertEqual((self.status("m", "warnings"), self.status("m", "error")), (None, None))
 
+    def test_the_readers_of_a_view_warn_as_soon_as_its_rebuild_has_failed(self):
+        self.append("t", (0, 6))
+        self.run_all(self.table(), "CREATE VIEW p AS SELECT v FROM t", "CREATE MATERIALIZED VIEW m AS SELECT sum(v) AS s FROM p",
+                     "CREATE MATERIALIZED VIEW above AS FROM m", "CREATE MATERIALIZED VIEW top AS FROM above", "TABLE top")
+
+        self.refuses("CREATE OR REPLACE VIEW p AS SELECT v / k AS v FROM t", "55000", "zero")
+
+        self.assertEqual(self.sql.value("TABLE top"), "6")
+        self.assertRegex(str(self.sql.notices), "the rebuild of its input '.*m' has not completed")
+
     def test_a_cycle_is_refused_with_its_path(self):
         self.run_all("CREATE VIEW a AS SELECT 1 AS x", "CREATE VIEW b AS FROM a", "CREATE VIEW c AS FROM b")
 
@@ -295,11 +310,6 @@ class Files(OnOneNode):
         self.assertIn("best' takes its later definition now", done.stderr)
         self.append("t", (1, 5))
         self.assertEqual(self.fresh("twice"), [(30,)])
-
-    def deploy(self, *views, check=True):
-        text = "".join(f"{view};\n" if view.startswith("SELECT") else f"CREATE OR REPLACE {view};\n" for view in views)
-        path = self.write(f"{self.schema}.sql", f"SET search_path = {self.schema}; {self.table()};\n{text}")
-        return self.weir("sql", "-f", path, check=check)
 
     def test_a_file_renames_a_column_below_a_plain_view(self):
         self.append("t", (1, 10))

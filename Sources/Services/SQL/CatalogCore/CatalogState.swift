@@ -131,10 +131,13 @@ extension CatalogState {
 
     /// Makes a pending generation the current one.
     @discardableResult package mutating func promote(_ generation: String, of view: ObjectKey) -> Bool {
-        guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
+        guard var object = self[view], var pending = object.pending, pending.id == generation else { return false }
+        let readers: [ObjectKey] = self.keys(awaiting: generation)
+        pending.invalidatesOldRows =
+            object.current?.followsNewInput == true || readers.contains { self[$0]?.deferred != nil }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
-        for key in self.keys(awaiting: generation) { self[key]?.stopAwaiting(generation) }
+        for key in readers { self[key]?.stopAwaiting(generation) }
         return true
     }
 

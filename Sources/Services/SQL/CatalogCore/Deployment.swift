@@ -25,7 +25,7 @@ package struct Deployment: Sendable {
         }
     }
 
-    /// The step of the defined object, followed by those of its dependents in the order of their dependencies.
+    /// The step of the defined object, followed by those of the views that change with it, each after its inputs.
     package var steps: [Step]
 
     package init(_ steps: [Step]) { self.steps = steps }
@@ -50,6 +50,18 @@ extension Generation {
     package var isOutdated: Bool {
         get { self.flag("outdated") }
         set { self.notes["outdated"] = newValue ? "" : nil }
+    }
+
+    /// Whether the generation is outdated, and already follows the replacement of one of its inputs.
+    var followsNewInput: Bool {
+        get { self.flag("new-input") }
+        set { self.notes["new-input"] = newValue ? "" : nil }
+    }
+
+    /// Whether reads must wait for the generation, because the rows of its predecessor would mix two sets of definitions.
+    package var invalidatesOldRows: Bool {
+        get { self.flag("invalidates") }
+        set { self.notes["invalidates"] = newValue ? "" : nil }
     }
 
     /// The note on a generation of a batch view that has read an address which a table no longer has.
@@ -88,7 +100,7 @@ extension Generation {
             self.isRevised = true
         }
         (self.script, self.definition, self.options) = (other.script, other.definition, other.options)
-        (self.capture, self.isOutdated) = (other.capture, false)
+        (self.capture, self.isOutdated, self.followsNewInput) = (other.capture, false, false)
     }
 }
 
@@ -97,9 +109,10 @@ extension CatalogState {
     package mutating func apply(_ deployment: Deployment, plannedIn base: CatalogState) throws(QueryError) {
         guard let root = deployment.steps.first?.key else { return }
         var future = base
-        for step in deployment.steps { future.perform(step, isRoot: step.key == root) }
-        let changed = deployment.steps.map(\.key) + (self.dependents(of: root) + base.dependents(of: root)).map(\.key)
-        for key in Self.closure(of: changed, { future[$0]?.requirements ?? [] }) {
+        for step in deployment.steps { future.perform(step, outdates: false) }
+        let (readers, planned) = (self.dependents, base.dependents)
+        let changed = Self.closure(of: deployment.steps.map(\.key)) { (readers[$0] ?? []) + (planned[$0] ?? []) }
+        for key in Self.closure(of: Array(changed), { future[$0]?.requirements ?? [] }) {
             let (own, old) = (self[key], base[key])
             guard self.contains(key) == base.contains(key), own?.oid == old?.oid, own?.definition == old?.definition,
                 own?.replacement?.id == old?.replacement?.id, own?.current?.script == old?.current?.script,
@@ -113,13 +126,10 @@ extension CatalogState {
             throw Self.outdated
         }
         if self[root] == nil { try self.checkLimits(root, bytes: 0, limit: 0) }
-        for step in deployment.steps { self.perform(step, isRoot: step.key == root) }
-    }
-
-    /// Returns the view itself or one below it, if that still has the rows from the old address of a table.
-    package func viewWithOldAddress(from view: StoredObject) -> StoredObject? {
-        let candidates: [StoredObject] = [view] + self.ancestors(of: view)
-        return candidates.first { $0.current?.notes[Generation.oldAddressNote] != nil }
+        // The edits of views that do not wait for the root remain if its rebuild fails, and its readers must know that.
+        let above: Set<ObjectKey> = Self.closure(of: [root]) { planned[$0] ?? [] }
+        let hasOtherEdits: Bool = deployment.steps.contains { base.contains($0.key) && !above.contains($0.key) }
+        for step in deployment.steps { self.perform(step, outdates: step.key != root || hasOtherEdits) }
     }
 
     /// Restarts the streaming views and the captures that use a secret from their checkpoints.
@@ -133,12 +143,13 @@ extension CatalogState {
 
     /// Performs a step as if its generation had been built at once.
     package mutating func assume(_ step: Deployment.Step) {
-        self.perform(step, isRoot: true)
+        self.perform(step, outdates: false)
         if let pending = self[step.key]?.replacement { self.promote(pending.id, of: step.key) }
         if case .defineLater = step.action { self[step.key]?.adoptDeferredDefinition() }
     }
 
-    private mutating func perform(_ step: Deployment.Step, isRoot: Bool) {
+    /// Performs a step; `outdates` is true if the catalog no longer suits the current rows of a rebuilt view.
+    private mutating func perform(_ step: Deployment.Step, outdates: Bool) {
         if case .create(var object) = step.action {
             (object.oid, self.nextOID) = (self.nextOID, self.nextOID + 1)
             return self[step.key] = object
@@ -158,7 +169,7 @@ extension CatalogState {
         case .rebuild(let generation):
             object.pending = generation
             object.pending?.isRequested = true
-            if !isRoot { object.current?.isOutdated = true }
+            if outdates { object.current?.isOutdated = true }
         }
         object.definition = (object.current ?? object.pending)?.definition ?? object.definition
         if let earlier = self[step.key]?.pending?.id, earlier != object.pending?.id {

@@ -23,12 +23,40 @@ extension StoredObject {
         return HealthWarning(.stale, .warning, text)
     }
 
-    /// Returns a warning if the rows come from the old address of a table, directly or through another view.
-    package func oldAddressWarning(in catalog: CatalogState?) -> HealthWarning? {
-        guard let moved = catalog?.viewWithOldAddress(from: self) else { return nil }
-        let subject = moved.key == self.key ? "it" : "its input '\(moved.name)'"
-        let text = "\(subject) has the rows from the old address of a table until a refresh has completed"
-        return HealthWarning(.stale, .warning, text)
+    private var hasOldAddress: Bool { self.current?.notes[Generation.oldAddressNote] != nil }
+
+    /// Whether the view follows replaced definitions of its inputs, and no rebuild is under way.
+    private var hasMissedRebuild: Bool { self.current?.isOutdated == true && self.replacement == nil }
+
+    /// Whether the view applies its earlier definition to the rows of a rebuilt input until its own rebuild completes.
+    private var isMixed: Bool { self.current?.followsNewInput == true && self.replacement != nil }
+
+    /// Returns the warnings that a change of the catalog causes in a view and in all layers above it at the same time.
+    package func lineageWarnings(in catalog: CatalogState?) -> [HealthWarning] {
+        guard let catalog else { return [] }
+        let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
+        let inputs: [StoredObject] = catalog.ordered(
+            keys.filter { catalog[$0].map { $0.hasOldAddress || $0.hasMissedRebuild || $0.isMixed } == true }
+        )
+        var warnings: [HealthWarning] = []
+        if let moved = self.hasOldAddress ? self : inputs.first(where: \.hasOldAddress) {
+            let subject = moved.key == self.key ? "it" : "its input '\(moved.name)'"
+            let text = "\(subject) has the rows from the old address of a table until a refresh has completed"
+            warnings.append(HealthWarning(.stale, .warning, text))
+        }
+        if self.isMixed {
+            let text = "it applies its earlier definition to a rebuilt input until its own rebuild has completed"
+            warnings.append(HealthWarning(.changedDefinitions, .warning, text))
+        } else if let outdated = inputs.first(where: { $0.hasMissedRebuild || $0.isMixed }) {
+            let text = "the rebuild of its input '\(outdated.name)' has not completed"
+            warnings.append(HealthWarning(.changedDefinitions, .warning, text))
+        }
+        return warnings
+    }
+
+    /// Whether the view has such a warning, or is itself the cause of one.
+    package func hasLineageWarnings(in catalog: CatalogState) -> Bool {
+        self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
     }
 
     /// The freshness in milliseconds, if a stream maintains the view's current rows.
@@ -76,14 +104,13 @@ extension StoredObject {
         if generation.exclusion == nil, let catalog {
             warnings += catalog.tableWarnings(of: generation, checkpoint, now: now)
         }
-        if generation.isOutdated, self.replacement == nil {
+        if self.hasMissedRebuild {
             let cause = self.failure.map { ": \($0.message)" } ?? ""
-            let text =
-                "it still follows the earlier definitions of its inputs, because its rebuild has not completed\(cause)"
+            let text = "it still follows earlier definitions, because its rebuild has not completed\(cause)"
             let advice: String = "; repeat the statement or the file that changed them"
             warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
-        if let moved = self.oldAddressWarning(in: catalog) { warnings.append(moved) }
+        warnings += self.lineageWarnings(in: catalog)
         if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.viewInput.loss(since: generation.originalInput)

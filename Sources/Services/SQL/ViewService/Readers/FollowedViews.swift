@@ -126,7 +126,9 @@ struct FollowedViews {
             if view.reloadRound ?? .max <= round { (view.wantedRound, view.reloadRound) = (round, nil) }
             if job?.id != view.job?.id { view.health.warnings = [] }
             if job?.epoch != view.job?.epoch { view.health.checkAt = now }
-            if isChanged, view.object?.oldAddressWarning(in: catalog) != nil { view.health.checkAt = now }
+            if isChanged, !view.health.warnings.isEmpty || view.object?.hasLineageWarnings(in: catalog) == true {
+                view.health.checkAt = now
+            }
             view.job = job
             if job?.checkpoint == nil { view.note(.building, from: view.served == nil ? now : now + Self.silenceLimit) }
             self.store(view, oid)

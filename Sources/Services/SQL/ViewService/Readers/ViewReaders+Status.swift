@@ -60,10 +60,10 @@ extension ViewReaders {
         let (known, catalog) = self.follower.state.withLock { ($0.generations, $0.catalog) }
         guard let object = catalog?[view.key] else { return [] }
         let lag = self.follower.manifests.lag(of: object, in: catalog, known.jobs, known.present)
-        let others: [HealthWarning?] = [lag, object.oldAddressWarning(in: catalog)]
+        let others: [HealthWarning] = [lag].compactMap(\.self) + object.lineageWarnings(in: catalog)
         let found =
             object.warnings(in: nil, nil, now: SystemWallClock().millisecondsSince1970).filter { $0.kind != .failed }
-            + others.compactMap(\.self)
+            + others
         self.follower.state.withLock { state in
             if state.views[view.oid]?.health.start(at: now) == true {
                 state.finishCheck(of: view.oid, found, startedAt: now, at: now)

@@ -23,6 +23,9 @@ package final class ViewReaders: ViewProvider {
     /// The time that a statement waits for columns that the catalog already shows, before it reads the old ones.
     private static let newColumnsTimeout = Duration.milliseconds(500)
 
+    /// The time that it waits for a generation that has invalidated the old rows, before it reads those and warns.
+    private static let newRowsTimeout = Duration.seconds(5)
+
     /// Starts the threads, which are idle until a view is used.
     ///
     /// `toNode` leads to ``ViewNodeService/serve(_:respond:)``. If `servesClients` is false, it is the relay of a worker.
@@ -69,17 +72,23 @@ package final class ViewReaders: ViewProvider {
         if let id = view.current?.id, let served = gate?.current(of: id) { return served }
         try self.acquire(view, cancellation)
         defer { self.release(view) }
-        let deadline = self.follower.clock.now + Self.newColumnsTimeout
+        let needsCurrent: Bool = view.current?.invalidatesOldRows == true
+        let deadline = self.follower.clock.now + (needsCurrent ? Self.newRowsTimeout : Self.newColumnsTimeout)
+        var isMixed: Bool = false
         let (served, warning) = try self.follower.wait(cancellation) { () throws(QueryError) -> Reading? in
             guard let reading = try self.reading(of: view) else { return nil }
-            let isReplaced = self.follower.state.withLock { state in
-                state.catalog?[view.key]?.pending?.id == view.current?.id
-                    || state.views[view.oid]?.object?.current?.id != reading.served.generation
+            let (pending, current) = self.follower.state.withLock { state in
+                (state.catalog?[view.key]?.pending?.id, state.views[view.oid]?.object?.current)
             }
-            let waits = isReplaced && reading.served.fields != view.definition.fields
+            let isReplaced: Bool = pending == view.current?.id || current?.id != reading.served.generation
+            isMixed =
+                reading.served.generation != view.current?.id
+                && (isReplaced ? needsCurrent : current?.invalidatesOldRows == true)
+            let waits = isReplaced && (isMixed || reading.served.fields != view.definition.fields)
             return waits && self.follower.clock.now < deadline ? nil : reading
         }
         if let warning { warn(warning) }
+        if isMixed { warn("\(view.title) is being replaced, so the result may combine old and new definitions") }
         for found in self.warnings(of: view) {
             // The warning above is more current and has advice, so it takes the place of one with the same cause.
             let cause = found.kind == .missedChange ? served.doubt : found.kind == .input ? served.loss : nil
