@@ -329,6 +329,12 @@ class Time(OnOneNode):
         self.refuses(query + "hour(ts) = hour(now())", "22000", "such as ts > now() - INTERVAL '1 hour'")
         self.sql.run(query + "ts > now() - INTERVAL '1 hour'")
 
+    def test_the_advice_for_a_refused_use_of_the_clock_in_a_join_works(self):
+        query = "CREATE MATERIALIZED VIEW m AS SELECT a.ts FROM (SELECT max(ts) AS ts FROM t) a LEFT JOIN t b ON a.ts = b.ts AND "
+
+        self.refuses(query + "hour(a.ts) + b.k = hour(now())", "22000", "such as ts > now() - INTERVAL '1 hour'")
+        self.sql.run(query + "b.ts > now() - INTERVAL '1 hour'")
+
     def test_the_changing_rows_of_a_view_expire_too(self):
         self.run_all("CREATE MATERIALIZED VIEW last AS SELECT count(*) AS n, max(ts) AS ts FROM t",
                      "CREATE MATERIALIZED VIEW active AS SELECT n FROM last WHERE ts > now() - INTERVAL '3 s'")

@@ -217,6 +217,27 @@ class JobLinks(WithProcesses):
         self.until(lambda: self.total() == 2 * ROW_COUNT, "the job emits only the difference")
 
 
+class ProgramLinks(WithProcesses):
+    def test_a_program_emits_only_the_difference_after_resuming_from_its_links(self):
+        self.append("t", *[(k, 1) for k in range(ROW_COUNT)])
+        self.run_all(self.table(), "CREATE MATERIALIZED VIEW raw AS SELECT k, sum(v) AS v FROM t GROUP BY k")
+        out = self.folder / "out"
+        job = self.submit(f"{self.schema}.fl", f"""(define-dataflow copy (source changes (stored-table "{self.schema}.raw"))
+            (sink changes (distributed-path "{out}"))) (submit-job copy)""", "--checkpoint-interval", "200ms")
+
+        def count():
+            return sum(len(path.read_text().splitlines()) for path in out.glob("part*"))
+
+        self.until(lambda: count() == ROW_COUNT and self.links_of_job(job), "the job links its input")
+        for pid in self.workers():
+            os.kill(pid, signal.SIGKILL)
+        self.append("t", (-1, 1))
+        self.sql.run("ALTER MATERIALIZED VIEW raw REBUILD")
+
+        self.until(lambda: count() > ROW_COUNT, "the job follows its input")
+        self.assertEqual(count(), ROW_COUNT + 1)
+
+
 class CapturedLinks(WithDatabase, WithProcesses):
     def test_rebuilds_repair_a_damaged_linked_blob(self):
         self.server.sql(f"INSERT INTO a SELECT i, 1 FROM generate_series(2, {ROW_COUNT}) i")
