@@ -178,6 +178,7 @@ package final class StatementRouter {
         of text: QueryText,
         to session: NodeSession,
         stores: Bool,
+        onlyDefinitions: Bool = false,
         _ shell: SQLShell,
         _ cancellation: QueryCancellation
     ) -> QueryOutcome {
@@ -185,7 +186,8 @@ package final class StatementRouter {
         defer { if hasAnnounced { Self.announce([], to: session) } }
         for (index, (outline, range)) in zip(statements.indices, statements) where !cancellation.isCancelled {
             // A setting could change the meaning of the definitions after it, so each run of them is announced alone.
-            if stores, index == statements.startIndex || statements[index - 1].outline.separatesDefinitions {
+            let startsRun: Bool = index == statements.startIndex || statements[index - 1].outline.separatesDefinitions
+            if stores, startsRun {
                 let run: [StatementOutline] = statements[index...].prefix { !$0.outline.separatesDefinitions }
                     .map(\.outline)
                 if run.dropFirst().contains(where: \.replacesView) {
@@ -193,6 +195,10 @@ package final class StatementRouter {
                     hasAnnounced = true
                 }
             }
+            if hasAnnounced, startsRun || !outline.replacesView {
+                Self.announceAdjacentViews(in: statements[index...], to: session)
+            }
+            if onlyDefinitions, !outline.isDeclaration, outline.verb != "alter" { continue }
             let bytes = Self.text(of: outline, stores: stores, shell)
             do {
                 guard try session.run(bytes, in: shell, cancellation: cancellation) else { return .readerGone }
@@ -205,6 +211,8 @@ package final class StatementRouter {
                         "its settings and temporary objects are lost; the next statement starts a new session"
                 } else if problem.sqlstate == "42P17", problem.detail.contains("temporary"), !self.isRemote {
                     problem.hint = "start weir sql with --remote to store all definitions"
+                } else if hasAnnounced, index + 1 < statements.endIndex {
+                    problem.hint = (problem.hint.map { $0 + "; " } ?? "") + "the statements after this one were skipped"
                 }
                 let starts = bytes.indices.filter { bytes[$0] & 0xC0 != 0x80 }
                 let offset = { (character: Int) in
@@ -226,6 +234,13 @@ package final class StatementRouter {
         _ = try? session.rows(of: "SET later_definitions = " + text.asQuotedText)
     }
 
+    /// Counts the views that directly follow the first statement, and which no other statement can observe or affect.
+    private static func announceAdjacentViews(in statements: ArraySlice<Statement>, to session: NodeSession) {
+        let count: Int = statements.dropFirst().prefix(while: \.outline.replacesView).count
+        guard count > 0, let first = statements.first?.outline, !first.separatesDefinitions else { return }
+        _ = try? session.rows(of: "SET adjacent_definitions = \(count + (first.replacesView ? 1 : 0))")
+    }
+
     /// Applies the definitions of some files to a copy of the node's catalog.
     ///
     /// - Returns: The name, the kind, the outcome and the reason for each object.
@@ -244,12 +259,12 @@ package final class StatementRouter {
             let statements: [Statement] = QuerySession.statementRanges(in: source.bytes).map {
                 (StatementOutline(Array(source.bytes[$0])), $0)
             }
-            let definitions = statements.filter { $0.outline.isDeclaration || $0.outline.verb == "alter" }
             if case .failed(let failure) = self.send(
-                definitions[...],
+                statements[...],
                 of: text,
                 to: session,
                 stores: true,
+                onlyDefinitions: true,
                 shell,
                 cancellation
             ) {

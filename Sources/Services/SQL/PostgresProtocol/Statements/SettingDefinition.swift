@@ -38,6 +38,7 @@ struct SettingDefinition: Sendable {
         Self("dialect", "postgres", .engine), Self("disabled_optimisations", "", .engine),
         Self("allow_skew", "off", .engine),
         Self("allow_stale", "off", .engine), Self("dry_run", "off", .engine), Self("later_definitions", "", .engine),
+        Self("adjacent_definitions", "0", .engine),
         Self("mode", "auto", .engine), Self("recursion_limit", "\(SQLLimits.iterations)", .engine),
         Self("search_path", "\"$user\", public", .engine), Self("state_ttl", "0", .engine),
         Self("statement_timeout", "0", .duration), Self("idle_session_timeout", "0", .duration),

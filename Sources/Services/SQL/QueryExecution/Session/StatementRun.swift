@@ -163,6 +163,8 @@ final class StatementRun: StatementComponent {
             (self.session.catalog.dialect, self.session.hasChosenDialect) = (try Dialect(named: value), true)
         case .set(DryRun.setting, let value): try self.session.setDryRun(value)
         case .set(LaterDefinitions.setting, let value): self.session.server?.laterDefinitions = try .init(value)
+        case .set(LaterDefinitions.countSetting, let value):
+            self.session.server?.laterDefinitions.adjacentCount = max(Int(value) ?? 0, 0)
         case .set(let name, let value): try self.set(name, to: value)
         case .nothing: break
         case .explain(let inner, let isAnalysed):

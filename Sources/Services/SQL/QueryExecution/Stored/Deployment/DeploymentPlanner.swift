@@ -13,6 +13,7 @@ struct DeploymentPlanner: StatementComponent {
     private let base: CatalogState
     private let keepsSnapshot: Bool
     private var future: CatalogState
+    private var later = LaterDefinitions()
     private(set) var deployment = Deployment([])
 
     /// The warnings about the defined object.
@@ -24,6 +25,8 @@ struct DeploymentPlanner: StatementComponent {
     /// The ID of the generation that each rebuilt view is waiting for.
     private var rebuilt: [ObjectKey: String] = [:]
     var request: StatementRequest { self.builder.request }
+
+    private static let breaksDependent: String = "dependent-objects"
 
     /// Plans a definition; `rebuilding` is the reason for rebuilding it even if its meaning is unchanged.
     init(
@@ -41,24 +44,62 @@ struct DeploymentPlanner: StatementComponent {
         }
         let first = try self.step(from: old, to: bound, rebuilding: rebuilding, cause: nil)
         self.add(first)
-        let isUnchanged = if case .keep = first.action { self.rebuilt.isEmpty } else { false }
-        for dependent in base.dependents(of: old.key) {
+        self.later = self.session.server?.laterDefinitions.resolved(builder) ?? LaterDefinitions()
+        if case .keep = first.action, self.rebuilt.isEmpty {
+            try self.planDependents(of: old, edits: [:], onlyCompletes: true)
+        } else if !self.planWithEdits(after: old) {
+            try self.planDependents(of: old, edits: [:])
+        }
+    }
+
+    /// Plans the adjacent edits of related views too, so that no view is built from two versions of a file.
+    private mutating func planWithEdits(after root: StoredObject) -> Bool {
+        var edits: [ObjectKey: LaterDefinitions.Edit] = self.later.adjacentEdits(in: self.base, self.builder)
+        edits[root.key] = nil
+        guard !edits.isEmpty, (try? self.builder.server.views.supportsLayers()) == true else { return false }
+        // The root has been planned with the stored definitions of its inputs, so it cannot join their edits.
+        let inputs: [StoredObject] = self.future.ancestors(of: self.future[root.key] ?? root)
+        guard (inputs + self.base.ancestors(of: root)).allSatisfy({ edits[$0.key] == nil }) else { return false }
+        var attempt: Self = self
+        do { try attempt.planDependents(of: root, edits: edits) } catch {
+            self.warnings.append(
+                "the later definitions of the file cannot change together with \(root.title), "
+                    + "and run one at a time: \(error.message)"
+            )
+            return false
+        }
+        self = attempt
+        return true
+    }
+
+    /// Plans the views above `root`; with `onlyCompletes`, only from the first rebuild that an earlier statement has left.
+    private mutating func planDependents(
+        of root: StoredObject,
+        edits: [ObjectKey: LaterDefinitions.Edit],
+        onlyCompletes: Bool = false
+    ) throws(QueryError) {
+        var queue = DependentQueue(after: root, in: self.base, edits: edits)
+        while let entry = queue.next() {
             guard !self.cancellation.isCancelled else { throw .cancelled }
-            // A repeated statement completes the rebuilds that an earlier one has left.
-            guard !isUnchanged || self.completesRebuild(of: dependent) || !self.rebuilt.isEmpty else { continue }
-            if !isUnchanged, let edited = self.editedStep(of: dependent, after: old) {
-                self.add(edited)
-            } else {
-                self.add(try self.step(ofDependent: dependent, after: old))
+            if let edit = entry.edit {
+                self.add(try self.step(of: entry.old, to: edit, after: entry.cause, before: queue.waiting))
+                continue
+            }
+            if onlyCompletes, self.rebuilt.isEmpty, !self.completesRebuild(of: entry.old) { continue }
+            do { self.add(try self.step(ofDependent: entry.old, after: entry.cause)) } catch {
+                guard error.code == Self.breaksDependent,
+                    let edit = try self.later.edit(of: entry.old, in: self.base, self.builder),
+                    try self.builder.server.views.supportsLayers()
+                else { throw error }
+                queue.retry(entry, with: edit)
             }
         }
     }
 
     /// Leaves an unfinished rebuild to a later statement of the file, which may correct the cause of its failure.
     private func completesRebuild(of view: StoredObject) -> Bool {
-        guard view.current?.isOutdated == true else { return false }
-        guard let later = self.session.server?.laterDefinitions.keys(self.builder) else { return true }
-        return later.isDisjoint(with: self.base.ancestors(of: view).map(\.key) + [view.key])
+        view.current?.isOutdated == true
+            && self.later.keys.isDisjoint(with: self.base.ancestors(of: view).map(\.key) + [view.key])
     }
 
     private mutating func add(_ step: Deployment.Step) {
@@ -77,18 +118,6 @@ struct DeploymentPlanner: StatementComponent {
     }
 
     // MARK: Dependents
-
-    /// Returns the step to a dependent's edited definition, so that a failed rebuild cannot leave half of an edit.
-    private mutating func editedStep(of old: StoredObject, after root: StoredObject) -> Deployment.Step? {
-        guard let object = try? self.session.server?.laterDefinitions.object(replacing: old, self.builder),
-            object.definition.text != (old.replacement?.definition ?? old.definition).text
-        else { return nil }
-        // The definition may need other statements of the file, which must then run first.
-        var attempt: Self = self
-        guard let step = try? attempt.laterStep(of: old, after: root) else { return nil }
-        self = attempt
-        return step
-    }
 
     private mutating func step(
         ofDependent old: StoredObject,
@@ -115,9 +144,8 @@ struct DeploymentPlanner: StatementComponent {
             guard error.cause == .query, error.code != "not-ready" else {
                 throw QueryError(error.code, error.message, help: error.help, cause: error.cause)
             }
-            if let step = try self.laterStep(of: old, after: root) { return step }
             throw QueryError(
-                "dependent-objects",
+                Self.breaksDependent,
                 "cannot change \(root.title), because that would break \(old.title): \(error.message)",
                 help: "change or drop '\(old.name)' first, or replace both in one file with weir sql --file, "
                     + "without SET, DROP or ALTER between them"
@@ -126,7 +154,7 @@ struct DeploymentPlanner: StatementComponent {
     }
 
     /// Changes a plain view at once if its definition also suits the views below it until they are rebuilt.
-    private func step(
+    private mutating func step(
         ofPlain old: StoredObject,
         to new: Definition,
         after root: StoredObject
@@ -139,6 +167,12 @@ struct DeploymentPlanner: StatementComponent {
             guard try self.supportsDeferral() else {
                 throw QueryError("type-mismatch", "its columns would change, and some nodes run an older version")
             }
+            if let input = self.inputReshapedAtOnce(below: old) {
+                self.warnings.append(
+                    "\(old.title) may be unreadable until the views below it have been rebuilt, "
+                        + "because the columns of '\(input.name)' change at once"
+                )
+            }
             return .init(old.key, .defineLater(DeferredDefinition(new, awaiting: awaited)), because: reason)
         }
         new.dependencies = new.dependencies.map { used in
@@ -146,6 +180,13 @@ struct DeploymentPlanner: StatementComponent {
             return .init(used.key, columnCount: max(used.columnCount, earlier))
         }
         return .init(old.key, .define(new), because: reason)
+    }
+
+    private func inputReshapedAtOnce(below plain: StoredObject) -> ObjectKey? {
+        let inputs: [ObjectKey] = self.base.expansion(of: [plain.key]).filter(self.reshaped.contains)
+        return self.deployment.steps.first { step in
+            if case .define = step.action { inputs.contains(step.key) } else { false }
+        }?.key
     }
 
     private func generations(awaitedBy plain: Definition) -> [String] {
@@ -159,23 +200,20 @@ struct DeploymentPlanner: StatementComponent {
         return try self.builder.server.views.supportsNamedLookups()
     }
 
-    /// Returns the step to the definition that the running file has for a dependent.
-    private mutating func laterStep(
+    /// Returns the step to the definition that the running file has for a view, which must read none of `unplanned`.
+    private mutating func step(
         of old: StoredObject,
-        after root: StoredObject
-    ) throws(QueryError) -> Deployment.Step? {
-        guard let later = self.session.server?.laterDefinitions,
-            let object = try later.object(replacing: old, self.builder),
-            try self.builder.server.views.supportsLayers()
-        else { return nil }
+        to edit: LaterDefinitions.Edit,
+        after root: StoredObject,
+        before unplanned: Set<ObjectKey>
+    ) throws(QueryError) -> Deployment.Step {
         let earlier: [String] = exchange(&self.warnings, with: [])
         // The file may fail before it reaches that definition, and its user must then know that it applies.
         let notice: String = "\(old.title) takes its later definition now, because \(root.title) changes"
         defer { self.warnings = earlier + [notice] + self.warnings }
         do throws(QueryError) {
-            for input in try later.newViews(readBy: object, in: self.future, self.builder) {
-                let bound = try self.builder.rebind(input, in: self.future, seeing: nil)
-                try self.future.checkRequirements(of: bound.object)
+            for input in edit.newViews where !self.future.contains(input.key) {
+                let bound = try self.bind(input, before: unplanned)
                 // A new materialized view is removed if it fails, and a plain view would remain without it.
                 let below: [StoredObject] = self.future.ancestors(of: bound.object)
                 if input.kind == .view, let new = below.first(where: { $0.current != nil && self.base[$0.key] == nil })
@@ -184,8 +222,7 @@ struct DeploymentPlanner: StatementComponent {
                 }
                 self.add(try self.creation(of: bound))
             }
-            let bound = try self.builder.rebind(object, in: self.future, seeing: nil)
-            try self.future.checkRequirements(of: bound.object)
+            let bound = try self.bind(edit.object, before: unplanned)
             if old.kind == .view { return try self.step(ofPlain: old, to: bound.object.definition, after: root) }
             return try self.step(from: old, to: bound, rebuilding: nil, cause: nil)
         } catch {
@@ -194,8 +231,18 @@ struct DeploymentPlanner: StatementComponent {
             }
             let message: String = "cannot change \(root.title), because the new definition of \(old.title) is invalid"
             let help: String = "correct it, and define its other inputs before '\(root.name)'"
-            throw QueryError("dependent-objects", "\(message): \(error.message)", help: help)
+            throw QueryError(Self.breaksDependent, "\(message): \(error.message)", help: help)
         }
+    }
+
+    private func bind(
+        _ object: StoredObject,
+        before unplanned: Set<ObjectKey>
+    ) throws(QueryError) -> DefinitionBuilder.Bound {
+        let bound = try self.builder.rebind(object, in: self.future, seeing: nil)
+        try self.future.checkRequirements(of: bound.object)
+        guard let input = bound.object.requirements.first(where: unplanned.contains) else { return bound }
+        throw QueryError("invalid-definition", "the file must define '\(input.name)' before '\(object.name)'")
     }
 
     /// Returns whether an object is a plain view below which columns have been changed, removed or moved.

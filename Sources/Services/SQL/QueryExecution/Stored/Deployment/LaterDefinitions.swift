@@ -3,54 +3,77 @@ internal import Columns
 internal import SQLBinder
 internal import SQLSyntax
 
-/// The views that a file is about to replace, which an earlier statement replaces with it if it would break them.
+/// The views that a file is about to replace, which an earlier statement replaces with it if it changes their inputs.
 struct LaterDefinitions: Sendable {
-    static let setting: String = "later_definitions"
+    /// The next definition of a stored view, which is not bound yet.
+    struct Edit {
+        let object: StoredObject
+        let position: Int
 
-    private var statements: [Statement] = []
+        /// The views that the file creates before the definition, and that it names directly or through one of them.
+        let newViews: [StoredObject]
+
+        /// The stored objects whose names occur in those definitions.
+        let mentioned: [ObjectKey]
+    }
+
+    static let setting: String = "later_definitions"
+    static let countSetting: String = "adjacent_definitions"
+
+    private var statements: [(statement: Statement, key: ObjectKey?)] = []
+
+    /// The number of the first statements that no other kind of statement separates from the running one.
+    var adjacentCount: Int = 0
 
     init() {}
 
     init(_ text: String) throws(QueryError) {
-        self.statements = try SQLParser.statements(Array(text.utf8)).filter { $0.replacedView != nil }
+        self.statements = try SQLParser.statements(Array(text.utf8)).filter { $0.replacedView != nil }.map { ($0, nil) }
     }
 
-    func keys(_ builder: DefinitionBuilder) -> Set<ObjectKey> {
-        Set(self.statements.compactMap { Self.key(of: $0, builder) })
-    }
-
-    private static func key(of statement: Statement, _ builder: DefinitionBuilder) -> ObjectKey? {
-        statement.replacedView.flatMap { try? builder.newObject($0.kind, $0.name, statement) }?.key
-    }
-
-    /// Returns the next definition of a view, which is not bound yet.
-    func object(replacing old: StoredObject, _ builder: DefinitionBuilder) throws(QueryError) -> StoredObject? {
-        let written = self.statements.first {
-            $0.replacedView?.kind == old.kind && Self.key(of: $0, builder) == old.key
+    /// Returns a copy that knows the key of each view.
+    func resolved(_ builder: DefinitionBuilder) -> Self {
+        var copy: Self = self
+        copy.statements = self.statements.map { statement, _ in
+            (statement, statement.replacedView.flatMap { try? builder.newObject($0.kind, $0.name, statement) }?.key)
         }
-        guard let written, var object = try Self.object(of: written, builder) else { return nil }
+        return copy
+    }
+
+    var keys: Set<ObjectKey> { Set(self.statements.compactMap(\.key)) }
+
+    /// Returns the adjacent definitions that change the text of a stored view.
+    func adjacentEdits(in catalog: CatalogState, _ builder: DefinitionBuilder) -> [ObjectKey: Edit] {
+        var edits: [ObjectKey: Edit] = [:]
+        for case (let written, let key?) in self.statements.prefix(self.adjacentCount) where edits[key] == nil {
+            guard let old = catalog[key], let new = try? Self.object(of: written, builder),
+                new.definition.text != (old.replacement?.definition ?? old.definition).text
+            else { continue }
+            edits[key] = try? self.edit(of: old, in: catalog, builder)
+        }
+        return edits
+    }
+
+    func edit(of old: StoredObject, in catalog: CatalogState, _ builder: DefinitionBuilder) throws(QueryError) -> Edit?
+    {
+        guard
+            let position = self.statements.firstIndex(where: {
+                $0.statement.replacedView?.kind == old.kind && $0.key == old.key
+            }),
+            var object = try Self.object(of: self.statements[position].statement, builder)
+        else { return nil }
         if !builder.session.hasChosenDialect, let stored = old.definition.settings[Dialect.setting] {
             object.definition.settings[Dialect.setting] = stored
         }
-        return object
-    }
-
-    /// Returns the views that the file creates before a definition, and that it names directly or through one of them.
-    func newViews(
-        readBy reader: StoredObject,
-        in catalog: CatalogState,
-        _ builder: DefinitionBuilder
-    ) throws(QueryError) -> [StoredObject] {
-        var names = MentionedNames(in: Array(reader.definition.text.utf8))
-        var found: [StoredObject] = []
-        for written in self.statements.prefix(while: { Self.key(of: $0, builder) != reader.key }).reversed() {
-            guard let key = Self.key(of: written, builder), !catalog.contains(key),
-                let object = try Self.object(of: written, builder), names.words.contains(object.bareName.lowercased())
+        var names = MentionedNames(in: Array(object.definition.text.utf8))
+        var newViews: [StoredObject] = []
+        for case (let written, let key?) in self.statements[..<position].reversed() where !catalog.contains(key) {
+            guard let new = try Self.object(of: written, builder), names.words.contains(new.bareName.lowercased())
             else { continue }
-            names.add(Array(object.definition.text.utf8))
-            found = [object] + found.filter { $0.key != key }
+            names.add(Array(new.definition.text.utf8))
+            newViews = [new] + newViews.filter { $0.key != key }
         }
-        return found
+        return Edit(object: object, position: position, newViews: newViews, mentioned: names.keys(in: catalog))
     }
 
     private static func object(of written: Statement, _ builder: DefinitionBuilder) throws(QueryError) -> StoredObject?
@@ -66,10 +89,12 @@ struct LaterDefinitions: Sendable {
     mutating func remove(_ statement: Statement) {
         guard let own = statement.replacedView,
             let index = self.statements.firstIndex(where: {
-                $0.replacedView.map { $0.name.key == own.name.key && $0.name.schema == own.name.schema } == true
+                $0.statement.replacedView.map { $0.name.key == own.name.key && $0.name.schema == own.name.schema }
+                    == true
             })
         else { return }
         self.statements.remove(at: index)
+        self.adjacentCount = max(self.adjacentCount - 1, 0)
     }
 }
 

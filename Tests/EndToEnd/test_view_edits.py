@@ -1,0 +1,119 @@
+"""Files that edit several related views, which change together."""
+import concurrent.futures
+
+from test_view_changes import OnOneNode
+
+BATCH = "WITH (refresh = '1 h')"
+
+
+class RelatedEdits(OnOneNode):
+    def setUp(self):
+        super().setUp()
+        self.append("t", (0, 10))
+
+    def test_a_batch_view_waits_for_a_sibling_that_it_starts_to_read(self):
+        self.deploy("VIEW base AS SELECT 10 AS v", *(f"MATERIALIZED VIEW {name} {BATCH} AS SELECT v FROM base" for name in "ab"))
+
+        self.deploy("VIEW base AS SELECT 30 AS v", f"MATERIALIZED VIEW b {BATCH} AS SELECT v * 2 AS v FROM base",
+                    f"MATERIALIZED VIEW a {BATCH} AS SELECT v + 1 AS v FROM b")
+
+        self.assertEqual(self.sql.value("TABLE a"), "61")
+
+    def test_a_column_with_the_name_of_a_reader_does_not_change_the_order(self):
+        def deploy(factor):
+            self.deploy(f"VIEW base AS SELECT 10 * {factor} AS v",
+                        f"MATERIALIZED VIEW z {BATCH} AS SELECT v * {factor} AS a FROM base",
+                        f"MATERIALIZED VIEW a {BATCH} AS SELECT a FROM z")
+
+        deploy(1)
+        deploy(3)
+
+        self.assertEqual(self.sql.value("TABLE a"), "90")
+
+    def test_a_join_is_not_built_from_the_old_definition_of_its_other_input(self):
+        self.deploy("VIEW a AS SELECT v FROM t", "VIEW b AS SELECT k FROM t", "MATERIALIZED VIEW m AS SELECT v + k AS r FROM a, b")
+
+        self.deploy("VIEW a AS SELECT v * 2 AS v FROM t", "VIEW b AS SELECT k + 4 AS k FROM t",
+                    "MATERIALIZED VIEW m AS SELECT v // k AS r FROM a, b")
+
+        self.assertEqual(self.sql.value("TABLE m"), "5")
+
+    def test_a_failed_rebuild_does_not_separate_the_edits_of_two_inputs(self):
+        def deploy(factor, divisor, check=True):
+            return self.deploy(f"VIEW a AS SELECT v * {factor} AS v, {divisor} AS d FROM t",
+                               "MATERIALIZED VIEW bad AS SELECT v / d FROM a", f"VIEW b AS SELECT {factor} AS f{factor} FROM t",
+                               f"MATERIALIZED VIEW m AS SELECT v // f{factor} + {factor} AS r FROM a, b", check=check)
+
+        deploy(1, "1")
+
+        self.assertRegex(deploy(100, "k", check=False).stderr, "(?s)zero.*the statements after this one were skipped")
+
+        self.until(lambda: self.sql.value("TABLE m") == "110", "the other rebuild ends")
+
+    def test_a_join_warns_after_the_first_of_two_edited_inputs_has_failed_until_the_file_is_restored(self):
+        def deploy(factor, divisor, check=True):
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT v * {factor} // {divisor} AS v FROM t", f"VIEW b AS SELECT {factor} AS f",
+                        "VIEW both_inputs AS SELECT v // f FROM a, b", check=check)
+            self.sql.notices.clear()
+
+        deploy(1, "1")
+
+        deploy(10, "k", check=False)
+
+        self.sql.run("TABLE both_inputs")
+        self.assertIn("its rebuild has not completed", str(self.sql.notices))
+        deploy(1, "1")
+        self.until(lambda: self.sql.notices.clear() or (self.sql.value("TABLE both_inputs"), self.sql.notices) == ("10", []),
+                   "the warning ends")
+
+    def test_a_deployment_warns_of_a_plain_view_that_loses_a_column_before_it_can_change(self):
+        def deploy(name):
+            return self.deploy(f"VIEW a AS SELECT {len(name)} AS {name}", f"MATERIALIZED VIEW m AS SELECT {name} AS y FROM a",
+                               f"VIEW p AS SELECT {name} + y AS z FROM a, m")
+
+        deploy("x")
+
+        self.assertRegex(deploy("renamed").stderr, "p' may be unreadable until")
+        self.assertEqual(self.sql.value("TABLE p"), "14")
+
+    def test_a_query_between_two_definitions_sees_the_old_second_one(self):
+        self.deploy("VIEW a AS SELECT 1 AS x", "MATERIALIZED VIEW b AS SELECT x + 700 AS y FROM a")
+
+        done = self.deploy("VIEW a AS SELECT 2 AS x", "SELECT y FROM b", "MATERIALIZED VIEW b AS SELECT x + 800 AS y FROM a")
+
+        self.assertIn("702", done.stdout)
+        self.assertEqual(self.sql.value("TABLE b"), "802")
+
+    def test_a_check_groups_the_definitions_as_the_deployment_does(self):
+        self.deploy("VIEW a AS SELECT 1 AS x", "MATERIALIZED VIEW b AS SELECT x FROM a")
+        for between, isGrouped in ("", True), ("SELECT 1;", False):
+            path = self.write(f"{self.schema}.sql", f"""SET search_path = {self.schema}; CREATE OR REPLACE VIEW a AS SELECT 2 AS x;
+                {between} CREATE OR REPLACE MATERIALIZED VIEW b AS SELECT -x AS x FROM a""")
+
+            self.assertEqual("takes its later definition now" in self.weir("check", path).stderr, isGrouped)
+
+    def test_an_invalid_later_definition_is_reported_with_the_first_change(self):
+        self.deploy("VIEW a AS SELECT 1 AS x", "VIEW b AS SELECT x FROM a")
+
+        done = self.deploy("VIEW a AS SELECT 2 AS x", "VIEW b AS SELECT misspelt FROM a", check=False)
+
+        self.assertRegex(done.stderr, "warning: the later definitions of the file cannot change together with .*misspelt")
+
+    def test_a_read_during_a_deployment_warns_if_it_combines_both_versions(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
+                        f"VIEW plain AS SELECT v // {factor} AS v FROM scaled", "MATERIALIZED VIEW m AS SELECT v FROM plain")
+
+        deploy(1)
+        silent = set()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            deployment = pool.submit(deploy, 100)
+            while not deployment.done():
+                for view in "plain", "m":
+                    self.sql.notices.clear()
+                    value = self.sql.value(f"TABLE {view}")
+                    if not self.sql.notices:
+                        silent.add((view, value))
+        deployment.result()
+
+        self.assertEqual(silent, {("plain", "10"), ("m", "10")})
