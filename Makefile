@@ -24,6 +24,7 @@ SOAK_SECONDS ?= 3600
 SUITES ?= ../shared/suites
 # The previous release, from which `make verify-full` tests a rolling upgrade.
 RELEASED_COMMIT := e879962b
+OPTIMISED_RELEASE := .build-released/$(RELEASED_COMMIT)/weir-optimised
 
 SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 # `weir --version` prints this commit.
@@ -178,7 +179,8 @@ bench-views: build test-broker ## Compare a materialized view with PostgreSQL's 
 	@scripts/setup --sql-clients
 	scripts/bench-layers $(WEIR) --filter '$(FILTER)'
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
-	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)' $(if $(wildcard $(RELEASED)),--released $(RELEASED))
+	scripts/build-released --optimised $(RELEASED_COMMIT) $(OPTIMISED_RELEASE)
+	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)' --released $(OPTIMISED_RELEASE)
 
 check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
 	@scripts/setup --sql-clients
