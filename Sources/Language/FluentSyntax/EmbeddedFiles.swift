@@ -59,7 +59,10 @@ package enum EmbeddedFiles {
 
     /// Returns the ranges of the inserted texts, which positions and excerpts omit.
     static func ranges(in bytes: [UInt8]) -> [Range<Int>] {
-        guard bytes.firstRange(of: self.marker.utf8) != nil else { return [] }
+        // Every statement passes here, and the generic search allocates its tables first.
+        let marker: String.UTF8View = self.marker.utf8
+        let isCandidate = { (index: Int) in bytes[index] == UInt8(ascii: "w") && bytes[index...].starts(with: marker) }
+        guard bytes.indices.contains(where: isCandidate) else { return [] }
         return bytes.ranges(of: Array(self.marker.utf8)).compactMap { found in
             guard
                 let (_, introduction) = self.places.first(where: {
