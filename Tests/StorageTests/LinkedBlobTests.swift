@@ -80,6 +80,28 @@ import Testing
         #expect(try self.chunks(in: self.store("b/job-2/out")) == [[9], [3]])
     }
 
+    @Test(arguments: [(1, false), (1, true), (2, false)] as [(UInt64, Bool)])
+    func `a checkpoint has its own fingerprints, whatever those of the previous one`(
+        hash: UInt64,
+        isDamaged: Bool
+    ) throws {
+        let store = AgreedCheckpointStore(self.store("a/job-1/in")) { _ in }
+        func commit(_ number: Int64, _ hash: UInt64) throws {
+            var manifest = CheckpointManifest(number: number, job: "v", parallelism: 1, createdAt: 0, watermark: 0)
+            manifest.fingerprints = ["input": ["code": hash]]
+            try store.commit(manifest)
+        }
+        try commit(1, 1)
+        if isDamaged {
+            try LocalDisk().createFile(replacing: "\(store.directory)/checkpoint-1/fingerprints").append([0])
+        }
+
+        try commit(2, hash)
+        store.remove(1)
+
+        #expect(try store.manifest(2).fingerprints == ["input": ["code": hash]])
+    }
+
     @Test func `a lost link is restored from the input`() throws {
         try LocalDisk().remove("\(self.root)/a/job-2/out/blobs/\(try self.commitBoth())")
 

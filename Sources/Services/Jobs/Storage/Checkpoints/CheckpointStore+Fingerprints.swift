@@ -32,9 +32,25 @@ extension DiskCheckpointStore {
         let bytes = Array((body + Self.lastLine(after: body.utf8) + "\n").utf8)
         let path = "\(self.path(number))/\(name)"
         try self.checkIsReadable(bytes, at: path)
+        if name == Self.fingerprintsName,
+            let file = self.link("\(self.path(number - 1))/\(name)", with: bytes, to: path)
+        {
+            if isDurable { try file.synchronize() }
+            return
+        }
         let file = try self.disk.createFile(replacing: path)
         try file.append(bytes)
         if isDurable { try file.synchronize() }
+    }
+
+    /// Links the previous checkpoint's file if it has the same content, because creating a file costs much more.
+    ///
+    /// Only a cluster does so, since it never resumes from an earlier checkpoint, which would share any damage.
+    private func link(_ previous: String, with bytes: [UInt8], to path: String) -> (any DiskFile)? {
+        guard self.isLogged, let file = try? self.disk.openFile(previous),
+            (try? file.read(at: 0, count: bytes.count + 1)) == bytes, (try? self.disk.link(previous, to: path)) != nil
+        else { return nil }
+        return file
     }
 
     func table(_ name: String, of number: Int64) -> [String: [String: UInt64]]? {
