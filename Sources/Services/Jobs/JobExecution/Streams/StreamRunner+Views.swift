@@ -68,8 +68,8 @@ extension StreamRunner {
     /// The interval between an idle view's ticks, which always exceeds that between two scans of files.
     private static let idleTickMilliseconds: (standard: Int64, urgent: Int64) = (1_000, 520)
 
-    /// The share of each view of a process in the interval between the ticks of the resting ones, and its limit.
-    private static let restingTickMilliseconds: (perView: Int64, limit: Int64) = (20, 4_000)
+    /// The share of each view of a process in the interval between the ticks of the idle ones, and its limit.
+    private static let sharedTickMilliseconds: (perView: Int64, limit: Int64) = (60, 4_000)
 
     /// The interval between an idle view's checkpoints, which is shorter if they release the log of a database.
     private static let idleCheckpointMilliseconds: (standard: Int64, releasing: Int64) = (600_000, 30_000)
@@ -118,8 +118,8 @@ extension StreamRunner {
         self.paceSources(options, isResting: false)
     }
 
-    /// Reads the progress of a view, and returns the interval between ticks, which is longer while it is idle.
-    mutating func observeView() -> Int64 {
+    /// Reads the progress of a view, and returns the interval after its last tick, which is longer while it is idle.
+    mutating func observeView(tickedAt: Int64) -> Int64 {
         guard let options = self.job.options.view, let wasIdle = self.view?.schedule.isIdle else {
             return Self.tickMilliseconds
         }
@@ -161,13 +161,11 @@ extension StreamRunner {
         }
         guard wasIdle, self.view?.schedule.isIdle == true, isRunning else { return Self.tickMilliseconds }
         let interval: Int64 = options.isUrgent ? Self.idleTickMilliseconds.urgent : Self.idleTickMilliseconds.standard
-        guard options.isWokenByInput, self.view?.schedule.isResting == true, let count = self.job.tenant?.count() else {
-            return interval
-        }
-        return max(
-            interval,
-            min(Int64(count) * Self.restingTickMilliseconds.perView, Self.restingTickMilliseconds.limit)
-        )
+        guard options.isWokenByInput, let count = self.job.tenant?.count() else { return interval }
+        let share: Int64 = min(Int64(count) * Self.sharedTickMilliseconds.perView, Self.sharedTickMilliseconds.limit)
+        guard share > Self.idleTickMilliseconds.standard else { return interval }
+        // The views of a process tick at the same moments, because most of a lone tick's cost is in cold caches.
+        return share - (self.job.started.milliseconds + tickedAt) % share
     }
 
     /// Records in a manifest what the sources had processed before its barrier was requested.

@@ -282,7 +282,7 @@ struct StreamRunner {
         var tickedAt: Int64 = 0
         while self.job.state.withLock({ $0.ended < self.job.subtaskCount }) {
             self.takeEvents()
-            var interval = self.observeView()
+            var interval = self.observeView(tickedAt: tickedAt)
             if self.awaitsOnlyCommit { interval = Self.commitTickMilliseconds }
             let now = self.job.now
             if now - tickedAt >= interval {

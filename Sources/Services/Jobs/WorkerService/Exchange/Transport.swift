@@ -31,7 +31,6 @@ final class Transport: Sendable {
     /// What must be ended on a thread that continues.
     private struct Open {
         var channels: [ObjectIdentifier: any Channel] = [:]
-        var timers: [RepeatedTask] = []
     }
 
     private static let sharedGroup = ProcessLocal { Loops.makeGroup() }
@@ -176,8 +175,17 @@ final class Transport: Sendable {
     /// Calls `body` periodically on the transport's thread.
     func every(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         let period = TimeAmount.milliseconds(milliseconds)
-        let timer = self.group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { _ in body() }
-        if self.sharesThread { self.open.withLock { $0?.timers.append(timer) } }
+        guard self.sharesThread else {
+            self.group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { _ in body() }
+            return
+        }
+        // All transports of the thread use the same deadlines, so that the thread and its peers wake only once.
+        let (now, length): (UInt64, UInt64) = (NIODeadline.now().uptimeNanoseconds, UInt64(period.nanoseconds))
+        self.group.next().scheduleTask(deadline: .uptimeNanoseconds(now - now % length + length)) {
+            guard self.open.withLock({ $0 != nil }) else { return }
+            body()
+            self.every(milliseconds: milliseconds, body)
+        }
     }
 
     /// Calls `body` on the transport's thread after a delay, unless the transport is closed first.
@@ -190,7 +198,6 @@ final class Transport: Sendable {
         self.sockets.close()
         guard self.sharesThread else { return self.group.shutDownAndWait() }
         guard let open = self.open.withLock({ $0.take() }) else { return }
-        for timer in open.timers { timer.cancel() }
         for channel in open.channels.values { channel.close(promise: nil) }
         // No callback may follow, as if the thread had ended.
         let end = Wakeup()

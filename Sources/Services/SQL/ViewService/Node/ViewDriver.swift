@@ -54,7 +54,7 @@ final class ViewDriver {
     private(set) var isSettled = false
 
     /// The interval between rounds without a change, which grows with their cost.
-    private static let idleMilliseconds: (least: Int64, perView: Int64, most: Int64) = (1_000, 15, 3_000)
+    private static let idleMilliseconds: (least: Int64, perView: Int64, most: Int64) = (1_000, 40, 3_000)
     private static let retryMilliseconds: Int64 = 100
     private static let sampleInterval = Duration.seconds(5)
 
