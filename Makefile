@@ -291,7 +291,7 @@ verify:          ## Run the CI checks: make test, linters, 80 s of simulation, a
 	@scripts/setup
 	@part=$$(scripts/parts.py --base '$(BASE)' $(if $(PART),--part $(PART))); \
 	if [[ $$part == simulation ]]; then early= late=verify-part-$$part; else early=verify-part-$$part late=; fi; \
-	$(SUBMAKE) test SKIPS=$(or $(SKIPS),change) DURING_BUILD='sql-tools lint layers' \
+	WEIR_ROTATION=$(COMMIT_NUMBER) $(SUBMAKE) test SKIPS=$(or $(SKIPS),change) DURING_BUILD='sql-tools lint layers' \
 		DURING_COMPILATION="verify-binary $$early" AFTER_COMPILATION="verify-simulation $$late"; \
 	echo "verify: passed, with the part $$part of the long checks"
 
