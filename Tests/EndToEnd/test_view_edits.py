@@ -117,3 +117,66 @@ class RelatedEdits(OnOneNode):
         deployment.result()
 
         self.assertEqual(silent, {("plain", "10"), ("m", "10")})
+
+    def test_a_read_warns_only_if_it_has_both_sides_of_an_unfinished_deployment(self):
+        def deploy(factor, count):
+            self.deploy(f"MATERIALIZED VIEW slow AS SELECT max(i % 2) * {factor} AS v FROM range({count}) r(i)",
+                        f"VIEW quick AS SELECT {factor} AS f", "VIEW other AS SELECT 1 AS g",
+                        "VIEW ratio AS SELECT v / f AS r FROM slow, quick", check=False)
+
+        def notices(query):
+            self.sql.notices.clear()
+            self.sql.run(query)
+            return str(self.sql.notices)
+
+        deploy(1, 2)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(deploy, 10, 10**13)
+            try:
+                self.until(lambda: self.sql.value("TABLE quick") == "10", "the plain view changes")
+
+                for query in "TABLE ratio", "TABLE ratio", "FROM slow, quick":
+                    self.assertRegex(notices(query), "may combine old and new definitions.*quick.* has changed.*slow", query)
+                for query in "TABLE slow", "TABLE quick", "FROM slow, other":
+                    self.assertEqual(notices(query), "[]", query)
+            finally:
+                deploy(10, 2)
+
+        self.assertEqual((notices("TABLE ratio"), self.sql.value("TABLE ratio")), ("[]", "1"))
+
+    def test_an_unchanged_layer_warns_until_it_has_left_the_mixed_rows_of_its_input(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
+                        f"MATERIALIZED VIEW m AS SELECT v // {factor} AS v FROM scaled",
+                        "MATERIALIZED VIEW top WITH (freshness = '2 s') AS SELECT sum(v) AS v FROM m")
+
+        def read():
+            self.sql.notices.clear()
+            return self.sql.value("TABLE top"), bool(self.sql.notices)
+
+        deploy(1)
+        results = set()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            deployment = pool.submit(deploy, 100)
+            while not deployment.done():
+                results.add(read())
+        deployment.result()
+        self.until(lambda: results.add(result := read()) or result == ("10", False), "the warning ends")
+
+        self.assertEqual({value for value, has_warned in results if not has_warned}, {"10"})
+
+    def test_a_transaction_warns_if_a_new_plain_view_reads_the_rows_that_it_holds(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
+                        f"VIEW plain AS SELECT v // {factor} AS v FROM scaled")
+
+        deploy(1)
+        self.run_all("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE scaled")
+        self.addCleanup(self.sql.run, "ROLLBACK")
+
+        deploy(100)
+
+        self.until(lambda: self.sql.value("TABLE plain") == "0", "the connection has the new definition")
+        self.assertIn("may combine its earlier rows with new definitions; repeat the transaction", str(self.sql.notices))
+        self.sql.run("ROLLBACK")
+        self.assertEqual(self.sql.value("TABLE plain"), "10")

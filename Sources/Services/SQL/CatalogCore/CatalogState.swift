@@ -39,6 +39,9 @@ package struct CatalogState: Sendable {
     /// The keys whose rows must be written.
     var changed: Set<ObjectKey> = []
 
+    /// The objects that have not yet taken the definitions of their ``StoredObject/changeGroup``.
+    private(set) var lagging: Set<ObjectKey> = []
+
     package init() {}
 
     package internal(set) subscript(key: ObjectKey) -> StoredObject? {
@@ -46,6 +49,7 @@ package struct CatalogState: Sendable {
         set {
             self.byNamespace[key.namespace, default: [:]][key.name] = newValue.map(SharedObject.init)
             self.changed.insert(key)
+            if newValue?.lagsBehindGroup == true { self.lagging.insert(key) } else { self.lagging.remove(key) }
         }
     }
 
@@ -135,6 +139,7 @@ extension CatalogState {
         let readers: [ObjectKey] = self.keys(awaiting: generation)
         pending.invalidatesOldRows =
             object.current?.followsNewInput == true || readers.contains { self[$0]?.deferred != nil }
+            || self.hasChangedSibling(of: object)
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
         for key in readers { self[key]?.stopAwaiting(generation) }

@@ -64,6 +64,12 @@ extension Generation {
         set { self.notes["invalidates"] = newValue ? "" : nil }
     }
 
+    /// The time at which the generation has replaced one that followed a new input with an old definition.
+    var mixedUntil: Int64? {
+        get { self.notes["mixed-until"].flatMap { Int64($0) } }
+        set { self.notes["mixed-until"] = newValue.map { String($0) } }
+    }
+
     /// The note on a generation of a batch view that has read an address which a table no longer has.
     package static let oldAddressNote = "old-address"
 
@@ -129,7 +135,9 @@ extension CatalogState {
         // The edits of views that do not wait for the root remain if its rebuild fails, and its readers must know that.
         let above: Set<ObjectKey> = Self.closure(of: [root]) { planned[$0] ?? [] }
         let hasOtherEdits: Bool = deployment.steps.contains { base.contains($0.key) && !above.contains($0.key) }
+        let groups: [ObjectKey: Int?] = self.changeGroups(after: deployment)
         for step in deployment.steps { self.perform(step, outdates: step.key != root || hasOtherEdits) }
+        for (key, group) in groups { self[key]?.changeGroup = group }
     }
 
     /// Restarts the streaming views and the captures that use a secret from their checkpoints.

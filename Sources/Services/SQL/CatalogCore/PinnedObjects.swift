@@ -56,6 +56,7 @@ package struct PinnedObjects: Sendable {
             object?.pending = nil
             object?.deferred = nil
             object?.failure = nil
+            object?.changeGroup = nil
             let json = JSONValue(["key": .string(key.text), "row": object?.json])
             return "\n" + (isSQL ? Self.markers.sql : Self.markers.program) + json.text
         }.joined()

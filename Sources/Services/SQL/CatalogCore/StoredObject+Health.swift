@@ -59,6 +59,35 @@ extension StoredObject {
         self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
     }
 
+    /// The time in which a reader passes on a replaced input besides its freshness, and the longest such warning.
+    private static let replacementDelays: (usual: Int64, limit: Int64) = (1_000, 10_000)
+
+    /// Returns a warning while the view may still have rows that an input has computed from mixed definitions.
+    private func warningOfMixedInput(in catalog: CatalogState, changedAt: Int64, now: Int64) -> HealthWarning? {
+        guard let current, let freshness = self.freshness else { return nil }
+        let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
+        let input: ObjectKey? = keys.filter { key in
+            // A generation of the same deployment has started only after its inputs.
+            guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time,
+                self.changeGroup == nil || self.changeGroup != input.changeGroup
+            else { return false }
+            let (usual, limit) = Self.replacementDelays
+            return now - freshness - (changedAt < time ? limit : usual) < time
+        }.min()
+        return input.map {
+            HealthWarning(
+                .changedDefinitions,
+                .warning,
+                "it may not have applied the rebuild of its input '\($0.name)' yet"
+            )
+        }
+    }
+
+    /// The warning of a statement that reads the rows of a replaced generation under the new definitions.
+    package var warningOfEarlierRows: String {
+        "\(self.title) has been replaced, so the result may combine its earlier rows with new definitions"
+    }
+
     /// The freshness in milliseconds, if a stream maintains the view's current rows.
     package var freshness: Int64? { self.current.flatMap { $0.isStreaming ? $0.options.freshnessMilliseconds : nil } }
 
@@ -111,6 +140,11 @@ extension StoredObject {
             warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
         warnings += self.lineageWarnings(in: catalog)
+        if let catalog, let checkpoint,
+            let mixed = self.warningOfMixedInput(in: catalog, changedAt: checkpoint.changedAt, now: now)
+        {
+            warnings.append(mixed)
+        }
         if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.viewInput.loss(since: generation.originalInput)

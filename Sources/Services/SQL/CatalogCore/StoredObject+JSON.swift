@@ -12,6 +12,7 @@ extension StoredObject {
             "deferred": self.deferred.map {
                 JSONValue(["definition": $0.definition.json, "awaited": .array($0.awaited.map(JSONValue.string))])
             },
+            "changeGroup": self.changeGroup.map { .count($0) },
             "failure": self.failure.map { JSONValue(strings: ["generation": $0.generation, "message": $0.message]) },
         ])
     }
@@ -39,6 +40,7 @@ extension StoredObject {
             guard let next = Definition(in: deferred) else { return nil }
             object.deferred = DeferredDefinition(next, awaiting: deferred.list("awaited").compactMap(\.stringValue))
         }
+        object.changeGroup = json.integer("changeGroup")
         object.failure = json[member: "failure"].map {
             Failure(generation: $0.string("generation") ?? "", message: $0.string("message") ?? "")
         }

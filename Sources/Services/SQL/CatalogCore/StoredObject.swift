@@ -62,6 +62,9 @@ package struct StoredObject: Hashable, Sendable {
     package var deferred: DeferredDefinition?
     package var failure: Failure?
 
+    /// The catalog version of the last deployment that has changed the object together with others.
+    var changeGroup: Int?
+
     package init(_ kind: Kind, name: String, _ definition: Definition) {
         (self.kind, self.name, self.definition) = (kind, name, definition)
         self.key = ObjectKey(kind.namespace, name)

@@ -205,6 +205,7 @@ extension CatalogState {
         case .capture: break
         case .promote(let id, var input):
             guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
+            if view.current?.followsNewInput == true { self[key]?.current?.mixedUntil = now }
             input.version = nil
             let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
             if text.utf8.count <= Note.bytesLimit { self.annotate(id, of: key, Note.input, text) }

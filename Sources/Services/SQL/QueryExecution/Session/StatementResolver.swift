@@ -105,11 +105,20 @@ final class StatementResolver: StatementComponent, TableResolver {
         let described = self.session.statements.snapshots
         self.unsettled = []
         scope.viewTable = { [session = self.session, unowned scope, unowned self] view throws(QueryError) in
-            if let table = scope.tables[view.key.name] ?? session.statements.heldViews?[view.key.name] { return table }
+            if let table = scope.tables[view.key.name] { return table }
+            if let held = session.statements.heldViews?[view.key.name] {
+                if !scope.expanding.isEmpty, server.views.isInvalidated(held, by: view) {
+                    observer.log(.warning, view.warningOfEarlierRows + "; repeat the transaction")
+                }
+                return held
+            }
             // A definition needs only the columns.
             if scope.isDefining { return MemoryTable(view.name, view.definition.fields, []) }
             if let settled = self.viewTables[view.key] { return settled }
-            let known: (any Table)? = described.first { $0.summary == view.name }
+            // The catalog may have changed since the statement was described.
+            let known: (any Table)? = described.first {
+                $0.summary == view.name && !server.views.isInvalidated($0, by: view)
+            }
             if let known, session.statements.heldViews == nil { return known }
             let applied: StoredObject = session.settings.applied(to: view)
             let table =
@@ -127,6 +136,9 @@ final class StatementResolver: StatementComponent, TableResolver {
     /// Chooses a common version of the views that have just been bound, and returns whether they must be bound again.
     func settleViews() throws(QueryError) -> Bool {
         let read = exchange(&self.unsettled, with: [])
+        if let warning = self.scope?.warningOfMixedDefinitions, warning != self.session.statements.describedWarning {
+            self.session.observer.log(.warning, warning)
+        }
         guard !read.isEmpty else { return false }
         let provider = if let server = self.session.server { server.views } else { try self.options.viewProvider?() }
         guard let views = provider else { return false }

@@ -34,6 +34,9 @@ struct StatementCache {
     var snapshots: [any Table] = []
 
     var viewReads = ViewReads()
+
+    /// The warning about mixed definitions that the client has received with the description of its statement.
+    var describedWarning: String?
     var heldViews: [String: any Table]? { self.viewReads.held }
 }
 
@@ -94,12 +97,16 @@ extension QuerySession {
         return try self.withRun(text, cancellation) { run throws(QueryError) in
             let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes, modifiers: modifiers)
             self.statements.snapshots = run.resolver.scope.map { Array($0.tables.values) } ?? []
+            self.statements.describedWarning = run.resolver.scope?.warningOfMixedDefinitions
             return statement
         }
     }
 
     /// Makes the next statement read the newest snapshots, which is necessary before waiting for the client.
-    package func releaseSnapshots() { self.statements.snapshots.removeAll(keepingCapacity: true) }
+    package func releaseSnapshots() {
+        self.statements.snapshots.removeAll(keepingCapacity: true)
+        self.statements.describedWarning = nil
+    }
 
     /// Starts or ends a transaction in which every statement sees the same snapshot of each view.
     package func holdSnapshots(_ holds: Bool) {

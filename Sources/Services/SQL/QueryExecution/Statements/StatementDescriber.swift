@@ -163,6 +163,7 @@ struct StatementDescriber: StatementComponent {
         guard let inline = InlineQuery(query.plan) else { return (draft, nil) }
         if statement.fields ?? query.fields == query.fields, !self.text.mayComputeLargeValue,
             statement.lookup?.plan.version != version || statement.lookup?.plan.isObsolete == true,
+            self.binder.resolver.scope?.warningOfMixedDefinitions == nil,
             let plan = KeyLookup(inline, text: bytes, uses: parameters.uses, version: version),
             let literals = plan.literals(in: bytes)
         {

@@ -31,6 +31,9 @@ package protocol ViewProvider: Sendable {
         warn: (String) -> Void
     ) throws(QueryError) -> [any Table]
 
+    /// Returns whether earlier rows of a view would mix their definition with those that the catalog has now.
+    func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool
+
     /// Returns a table such as `weir.views`, or nil if there is none with this name.
     func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)?
 

@@ -50,6 +50,9 @@ final class StoredScope: StoredObjects {
 
     var relationNames: [String] { self.catalog.names(in: .relation) }
     var schemas: [String] { self.catalog.schemas }
+    var warningOfMixedDefinitions: String? {
+        self.isDefining || self.tables.isEmpty ? nil : self.catalog.warningOfMixedDefinitions(in: self.used.keys)
+    }
     private var isInNewDefinition: Bool { self.isDefining && self.expanding.isEmpty }
 
     /// The only objects that are visible inside the stored definition that is being bound, or nil outside of one.

@@ -57,9 +57,16 @@ extension ViewReaders {
         }
         for member in members {
             let name: String = member.view.key.name
+            if let older = chosen[name], older !== member.newest, self.isInvalidated(older, by: member.view) {
+                warn(member.view.warningOfEarlierRows)
+            }
             reads.marks[name] = max(reads.marks[name] ?? .zero, (chosen[name] ?? member.newest).loadedAt)
         }
         return read.map { chosen[$0.view.key.name] ?? $0.table }
+    }
+
+    package func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool {
+        view.current?.invalidatesOldRows == true && (table as? ServedSnapshot)?.generation != view.current?.id
     }
 
     /// Returns a warning if an origin of a transaction's rows is gone, because an unrelated view may be its successor.

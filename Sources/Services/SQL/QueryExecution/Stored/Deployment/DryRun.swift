@@ -172,6 +172,7 @@ private struct NoViews: ViewProvider {
         warn: (String) -> Void
     ) -> [any Table] { read.map(\.table) }
 
+    func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool { false }
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
     func fault(of view: StoredObject) -> JobFault? { nil }
