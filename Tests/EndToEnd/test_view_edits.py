@@ -144,12 +144,8 @@ class RelatedEdits(OnOneNode):
 
         self.assertEqual((notices("TABLE ratio"), self.sql.value("TABLE ratio")), ("[]", "1"))
 
-    def test_an_unchanged_layer_warns_until_it_has_left_the_mixed_rows_of_its_input(self):
-        def deploy(factor):
-            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
-                        f"MATERIALIZED VIEW m AS SELECT v // {factor} AS v FROM scaled",
-                        "MATERIALIZED VIEW top WITH (freshness = '2 s') AS SELECT sum(v) AS v FROM m")
-
+    def silent_values(self, deploy):
+        """Returns what the view top shows without a warning, from the start of a deployment until it shows 10 again."""
         def read():
             self.sql.notices.clear()
             return self.sql.value("TABLE top"), bool(self.sql.notices)
@@ -162,8 +158,42 @@ class RelatedEdits(OnOneNode):
                 results.add(read())
         deployment.result()
         self.until(lambda: results.add(result := read()) or result == ("10", False), "the warning ends")
+        return {value for value, has_warned in results if not has_warned}
 
-        self.assertEqual({value for value, has_warned in results if not has_warned}, {"10"})
+    def test_an_unchanged_layer_warns_until_it_has_left_the_mixed_rows_of_its_input(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
+                        f"MATERIALIZED VIEW m AS SELECT v // {factor} AS v FROM scaled",
+                        "MATERIALIZED VIEW top WITH (freshness = '2 s') AS SELECT sum(v) AS v FROM m")
+
+        self.assertEqual(self.silent_values(deploy), {"10"})
+
+    def test_an_unchanged_join_warns_until_it_has_applied_both_of_its_replaced_inputs(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT k, v * {factor} AS v FROM t",
+                        f"MATERIALIZED VIEW b AS SELECT k, k + {factor} AS f FROM t",
+                        "MATERIALIZED VIEW top AS SELECT v // f AS v FROM a JOIN b USING (k)")
+
+        self.assertEqual(self.silent_values(deploy), {"10"})
+
+    def test_a_repeated_file_warns_until_it_has_completed_the_failed_one(self):
+        def deploy(factor, count=2, divisor=1):
+            self.deploy(f"VIEW quick AS SELECT {factor} AS f",
+                        f"MATERIALIZED VIEW slow AS SELECT max(i % 2) * {factor} // (min(i) + {divisor}) AS v FROM range({count}) r(i)",
+                        "VIEW ratio AS SELECT v // f AS r FROM slow, quick", check=False)
+
+        deploy(1)
+        deploy(10, divisor=0)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(deploy, 10, 10**13)
+            try:
+                self.until(lambda: self.status("slow", "pending_job") is not None, "the second rebuild starts")
+                self.sql.notices.clear()
+
+                self.assertEqual(self.sql.value("TABLE ratio"), "0")
+                self.assertIn("may combine old and new definitions", str(self.sql.notices))
+            finally:
+                deploy(10)
 
     def test_a_transaction_warns_if_a_new_plain_view_reads_the_rows_that_it_holds(self):
         def deploy(factor):

@@ -1,7 +1,9 @@
 extension StoredObject {
     /// Whether the object has an old definition, although others that change together with it may have their new ones.
     var lagsBehindGroup: Bool {
-        self.changeGroup != nil && (self.deferred != nil || self.current != nil && self.pending?.isRequested == true)
+        guard self.changeGroup != nil else { return false }
+        guard let current else { return self.deferred != nil }
+        return current.isOutdated || self.pending?.isRequested == true
     }
 }
 
@@ -11,7 +13,8 @@ extension CatalogState {
     func changeGroups(after deployment: Deployment) -> [ObjectKey: Int?] {
         let keys: [ObjectKey] = deployment.steps.filter { step in
             switch step.action {
-            case .keep, .alter: false
+            case .keep: false
+            case .alter: self.lagging.contains(step.key)
             case .define(let definition): definition.text != self[step.key]?.definition.text
             case .create, .defineLater, .rebuild: true
             }
@@ -34,6 +37,14 @@ extension CatalogState {
         }
     }
 
+    /// Returns whether the readers of a view that is about to be replaced may have combined two sets of definitions.
+    func mayHaveMixedReaders(of view: StoredObject) -> Bool {
+        guard view.current != nil, view.pending?.isRequested == true else { return false }
+        if view.current?.followsNewInput == true || self.hasChangedSibling(of: view) { return true }
+        return !self.lagging.isEmpty
+            && !self.lagging.isSubset(of: self.dependents(of: view.key).map(\.key) + [view.key])
+    }
+
     /// Returns a warning if a statement that names these objects reads old and new definitions of one deployment.
     package func warningOfMixedDefinitions(in keys: some Sequence<ObjectKey>) -> String? {
         guard !self.lagging.isEmpty else { return nil }
@@ -46,7 +57,7 @@ extension CatalogState {
         for old in read where old.lagsBehindGroup {
             guard let new = changed[old.changeGroup] else { continue }
             return "the result may combine old and new definitions, because \(new.title) has changed and "
-                + "\(old.title) is still being replaced"
+                + "\(old.title) has not been replaced yet"
         }
         return nil
     }

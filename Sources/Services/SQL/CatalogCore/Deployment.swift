@@ -64,7 +64,7 @@ extension Generation {
         set { self.notes["invalidates"] = newValue ? "" : nil }
     }
 
-    /// The time at which the generation has replaced one that followed a new input with an old definition.
+    /// The last time at which a replacement of the view has ended a state in which its readers could mix definitions.
     var mixedUntil: Int64? {
         get { self.notes["mixed-until"].flatMap { Int64($0) } }
         set { self.notes["mixed-until"] = newValue.map { String($0) } }

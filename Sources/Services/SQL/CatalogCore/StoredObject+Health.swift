@@ -50,26 +50,29 @@ extension StoredObject {
         } else if let outdated = inputs.first(where: { $0.hasMissedRebuild || $0.isMixed }) {
             let text = "the rebuild of its input '\(outdated.name)' has not completed"
             warnings.append(HealthWarning(.changedDefinitions, .warning, text))
+        } else if self.freshness != nil, catalog.warningOfMixedDefinitions(in: [self.key]) != nil {
+            warnings.append(HealthWarning(.changedDefinitions, .warning, "only some of its inputs have been replaced"))
         }
         return warnings
     }
 
     /// Whether the view has such a warning, or is itself the cause of one.
-    package func hasLineageWarnings(in catalog: CatalogState) -> Bool {
+    package func hasLineageWarnings(in catalog: CatalogState, now: Int64) -> Bool {
         self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
+            || self.warningOfMixedInput(in: catalog, changedAt: .min, now: now) != nil
     }
 
     /// The time in which a reader passes on a replaced input besides its freshness, and the longest such warning.
     private static let replacementDelays: (usual: Int64, limit: Int64) = (1_000, 10_000)
 
     /// Returns a warning while the view may still have rows that an input has computed from mixed definitions.
-    private func warningOfMixedInput(in catalog: CatalogState, changedAt: Int64, now: Int64) -> HealthWarning? {
-        guard let current, let freshness = self.freshness else { return nil }
+    private func warningOfMixedInput(in catalog: CatalogState?, changedAt: Int64?, now: Int64) -> HealthWarning? {
+        guard let catalog, let changedAt, let current, let freshness = self.freshness else { return nil }
         let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
         let input: ObjectKey? = keys.filter { key in
             // A generation of the same deployment has started only after its inputs.
             guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time,
-                self.changeGroup == nil || self.changeGroup != input.changeGroup
+                self.changeGroup == nil || self.changeGroup != input.changeGroup || self.lagsBehindGroup
             else { return false }
             let (usual, limit) = Self.replacementDelays
             return now - freshness - (changedAt < time ? limit : usual) < time
@@ -140,12 +143,8 @@ extension StoredObject {
             warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
         warnings += self.lineageWarnings(in: catalog)
-        if let catalog, let checkpoint,
-            let mixed = self.warningOfMixedInput(in: catalog, changedAt: checkpoint.changedAt, now: now)
-        {
-            warnings.append(mixed)
-        }
-        if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }
+        let mixed: HealthWarning? = self.warningOfMixedInput(in: catalog, changedAt: checkpoint?.changedAt, now: now)
+        warnings += [mixed, self.overdueRefresh(now: now)].compactMap(\.self)
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.viewInput.loss(since: generation.originalInput)
         {

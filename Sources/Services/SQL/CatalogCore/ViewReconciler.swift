@@ -204,8 +204,9 @@ extension CatalogState {
         switch change {
         case .capture: break
         case .promote(let id, var input):
+            let mixedUntil: Int64? = self.mayHaveMixedReaders(of: view) ? now : view.current?.mixedUntil
             guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
-            if view.current?.followsNewInput == true { self[key]?.current?.mixedUntil = now }
+            self[key]?.current?.mixedUntil = mixedUntil
             input.version = nil
             let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
             if text.utf8.count <= Note.bytesLimit { self.annotate(id, of: key, Note.input, text) }

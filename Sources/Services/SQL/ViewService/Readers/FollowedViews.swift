@@ -114,6 +114,7 @@ struct FollowedViews {
     /// Records the result of a round.
     mutating func update(_ catalog: CatalogState, _ generations: JobsLink.Generations, round: UInt64, at now: Duration)
     {
+        let time: Int64 = SystemWallClock().millisecondsSince1970
         let isChanged = catalog.version != self.catalog?.version
         (self.catalog, self.generations, self.finishedRound, self.contactAt) = (catalog, generations, round, now)
         for (oid, var view) in self.views where view.firstRound <= round {
@@ -126,7 +127,9 @@ struct FollowedViews {
             if view.reloadRound ?? .max <= round { (view.wantedRound, view.reloadRound) = (round, nil) }
             if job?.id != view.job?.id { view.health.warnings = [] }
             if job?.epoch != view.job?.epoch { view.health.checkAt = now }
-            if isChanged, !view.health.warnings.isEmpty || view.object?.hasLineageWarnings(in: catalog) == true {
+            if isChanged,
+                !view.health.warnings.isEmpty || view.object?.hasLineageWarnings(in: catalog, now: time) == true
+            {
                 view.health.checkAt = now
             }
             view.job = job
