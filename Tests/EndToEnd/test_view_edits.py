@@ -195,6 +195,22 @@ class RelatedEdits(OnOneNode):
             finally:
                 deploy(10)
 
+    def test_a_layer_that_keeps_its_state_after_a_failed_file_warns_until_it_has_applied_the_corrected_one(self):
+        def deploy(factor, divisor="1"):
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT k, v * {factor} AS v FROM t",
+                        f"MATERIALIZED VIEW b AS SELECT k, {factor} // {divisor} AS f FROM t",
+                        "VIEW j AS SELECT v // f AS v FROM a JOIN b USING (k)",
+                        "MATERIALIZED VIEW m AS SELECT v FROM j", "MATERIALIZED VIEW top WITH (freshness = '60 s') AS SELECT v FROM m",
+                        check=divisor == "1")
+
+        deploy(1)
+        deploy(100, "k")
+
+        deploy(100)
+
+        self.sql.notices.clear()
+        self.assertTrue(self.sql.value("TABLE top") == "10" or "may not have applied the rebuild" in str(self.sql.notices))
+
     def test_a_transaction_warns_if_a_new_plain_view_reads_the_rows_that_it_holds(self):
         def deploy(factor):
             self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",

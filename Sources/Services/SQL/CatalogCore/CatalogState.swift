@@ -140,6 +140,8 @@ extension CatalogState {
         pending.invalidatesOldRows =
             object.current?.followsNewInput == true || readers.contains { self[$0]?.deferred != nil }
             || self.hasChangedSibling(of: object)
+        // A refresh of an outdated batch view has applied the old definition to the present inputs.
+        if pending.isOutdated { pending.followsNewInput = true }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
         for key in readers { self[key]?.stopAwaiting(generation) }

@@ -53,9 +53,12 @@ extension CatalogState {
             guard let object = self[key], object.current == nil || !object.lagsBehindGroup else { return [] }
             return object.definition.dependencies.map(\.key)
         }.sorted().compactMap { self[$0] }
-        let changed = Dictionary(read.filter { !$0.lagsBehindGroup }.map { ($0.changeGroup, $0) }) { $1 }
+        let changed = Dictionary(
+            grouping: read.filter { !$0.lagsBehindGroup || $0.current?.isAheadOfGroup == true },
+            by: \.changeGroup
+        )
         for old in read where old.lagsBehindGroup {
-            guard let new = changed[old.changeGroup] else { continue }
+            guard let new = changed[old.changeGroup]?.first(where: { $0.key != old.key }) else { continue }
             return "the result may combine old and new definitions, because \(new.title) has changed and "
                 + "\(old.title) has not been replaced yet"
         }

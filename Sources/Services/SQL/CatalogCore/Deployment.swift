@@ -70,6 +70,12 @@ extension Generation {
         set { self.notes["mixed-until"] = newValue.map { String($0) } }
     }
 
+    /// Whether the generation is from an unfinished deployment, which another one is changing again.
+    var isAheadOfGroup: Bool {
+        get { self.flag("ahead") }
+        set { self.notes["ahead"] = newValue ? "" : nil }
+    }
+
     /// The note on a generation of a batch view that has read an address which a table no longer has.
     package static let oldAddressNote = "old-address"
 
@@ -136,6 +142,10 @@ extension CatalogState {
         let above: Set<ObjectKey> = Self.closure(of: [root]) { planned[$0] ?? [] }
         let hasOtherEdits: Bool = deployment.steps.contains { base.contains($0.key) && !above.contains($0.key) }
         let groups: [ObjectKey: Int?] = self.changeGroups(after: deployment)
+        for (key, group) in groups where !self.lagging.contains(key) {
+            let isAhead: Bool = group != nil && self[key]?.changeGroup == group
+            self[key]?.current?.isAheadOfGroup = isAhead
+        }
         for step in deployment.steps { self.perform(step, outdates: step.key != root || hasOtherEdits) }
         for (key, group) in groups { self[key]?.changeGroup = group }
     }

@@ -70,10 +70,15 @@ extension StoredObject {
         guard let catalog, let changedAt, let current, let freshness = self.freshness else { return nil }
         let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
         let input: ObjectKey? = keys.filter { key in
+            guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time else {
+                return false
+            }
             // A generation of the same deployment has started only after its inputs.
-            guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time,
-                self.changeGroup == nil || self.changeGroup != input.changeGroup || self.lagsBehindGroup
-            else { return false }
+            if self.changeGroup != nil, self.changeGroup == input.changeGroup, !self.lagsBehindGroup,
+                current.createdAt >= input.current?.createdAt ?? .max
+            {
+                return false
+            }
             let (usual, limit) = Self.replacementDelays
             return now - freshness - (changedAt < time ? limit : usual) < time
         }.min()
