@@ -59,15 +59,15 @@ extension StoredObject {
     /// Whether the view has such a warning, or is itself the cause of one.
     package func hasLineageWarnings(in catalog: CatalogState, now: Int64) -> Bool {
         self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
-            || self.warningOfMixedInput(in: catalog, changedAt: .min, now: now) != nil
+            || self.warningOfMixedInput(in: catalog, changedAt: nil, now: now) != nil
     }
 
     /// The time in which a reader passes on a replaced input besides its freshness, and the longest such warning.
-    private static let replacementDelays: (usual: Int64, limit: Int64) = (1_000, 10_000)
+    private static let replacementDelays: (usual: Int64, limit: Int64) = (2_000, 10_000)
 
     /// Returns a warning while the view may still have rows that an input has computed from mixed definitions.
     private func warningOfMixedInput(in catalog: CatalogState?, changedAt: Int64?, now: Int64) -> HealthWarning? {
-        guard let catalog, let changedAt, let current, let freshness = self.freshness else { return nil }
+        guard let catalog, let current, let freshness = self.freshness else { return nil }
         let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
         let input: ObjectKey? = keys.filter { key in
             guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time else {
@@ -80,7 +80,7 @@ extension StoredObject {
                 return false
             }
             let (usual, limit) = Self.replacementDelays
-            return now - freshness - (changedAt < time ? limit : usual) < time
+            return now - freshness - (changedAt ?? .min < time ? limit : usual) < time
         }.min()
         return input.map {
             HealthWarning(
