@@ -52,7 +52,8 @@ class Node:
         ready, _, _ = select.select([self.process.stdout], [], [], WAIT_SECONDS)
         words = self.process.stdout.readline().decode().split() if ready else []
         if not words or words[0] != "ready":
-            raise RuntimeError(f"{self.directory}: it doesn't become ready; see {self.directory}.log")
+            log = pathlib.Path(f"{self.directory}.log").read_text(errors="replace")[-2_000:]
+            raise RuntimeError(f"{self.directory}: it doesn't become ready; {self.directory}.log ends with:\n{log}")
         self.http, self.number, self.listen = words[1].removeprefix("http://"), int(words[3]), words[5]
         if "--sql" in self.options:
             self.sql = self.options[self.options.index("--sql") + 1] = words[7]
