@@ -180,8 +180,8 @@ final class Transport: Sendable {
             return
         }
         // All transports of the thread use the same deadlines, so that the thread and its peers wake only once.
-        let (now, length): (UInt64, UInt64) = (NIODeadline.now().uptimeNanoseconds, UInt64(period.nanoseconds))
-        self.group.next().scheduleTask(deadline: .uptimeNanoseconds(now - now % length + length)) {
+        let elapsed: Int64 = Int64(SystemMonotonicClock().nanoseconds) % period.nanoseconds
+        self.group.next().scheduleTask(in: period - .nanoseconds(elapsed)) {
             guard self.open.withLock({ $0 != nil }) else { return }
             body()
             self.every(milliseconds: milliseconds, body)
