@@ -7,6 +7,7 @@ import pathlib
 import select
 import shutil
 import signal
+import socket
 import subprocess
 import time
 
@@ -35,6 +36,7 @@ class Node:
         self.number = 0
         self.sql = None
         self.process = None
+        self.reservations = []
 
     def begin(self, variables=None):
         """Starts the process, with more variables this time; `wait_until_ready` then waits for it."""
@@ -79,6 +81,16 @@ class Node:
         self.process.kill()
         self.process.wait()
         self.process.stdout.close()
+        self.reserve_ports()
+
+    def reserve_ports(self):
+        """Keeps other connections from receiving the node's ports while it is down. The sockets never listen."""
+        for address in filter(None, [] if self.reservations or self.place else [self.listen, self.http, self.sql]):
+            reservation = socket.socket()
+            self.reservations.append(reservation)
+            reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with contextlib.suppress(OSError):
+                reservation.bind(("127.0.0.1", int(address.rpartition(":")[2])))
 
     def stop(self):
         if self.process.poll() is None:
@@ -89,6 +101,7 @@ class Node:
             except subprocess.TimeoutExpired:
                 self.process.kill()
                 self.process.wait()
+            self.reserve_ports()
 
     def slow_down(self, milliseconds):
         """Lets each write to its disk take so much longer, until it is 0."""
