@@ -34,12 +34,13 @@ package final class ChildProcess: Sendable {
     /// environment.
     ///
     /// The child inherits standard error, unless the caller reads it with ``readErrors()``. It inherits no other
-    /// descriptor.
+    /// descriptor. If `hasIdleThreads` is true, its allocator saves memory at the expense of speed.
     package init(
         _ path: String,
         arguments: [String],
         variable: String,
-        readsErrors: Bool = false
+        readsErrors: Bool = false,
+        hasIdleThreads: Bool = false
     ) throws(EnvironmentError) {
         self.simulated = OperatingSystem.simulated?.startProcess(arguments: arguments, variable: variable)
         if let child = self.simulated {
@@ -56,10 +57,11 @@ package final class ChildProcess: Sendable {
         }
         defer { if readsErrors { close(ends[1]) } }
         let texts = ([path] + arguments).map { Array($0.utf8CString) }
+        let tuning: String = hasIdleThreads ? HeapMemory.tuningForIdleThreads : ""
         var code = EINVAL
         unsafe Self.withPointers(to: texts[...], []) { pointers in
             var pointers = unsafe pointers + [nil]
-            code = unsafe weir_start_program(path, &pointers, variable, ends[1], &identifier)
+            code = unsafe weir_start_program(path, &pointers, variable, tuning, ends[1], &identifier)
         }
         guard code == 0 else {
             if readsErrors { close(ends[0]) }

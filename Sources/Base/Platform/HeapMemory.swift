@@ -15,6 +15,13 @@ package enum HeapMemory {
         weir_return_large_blocks(Int32(self.keptBytes))
     }
 
+    /// The environment variable that shrinks each thread's cache of freed blocks, or nothing if the user tunes glibc.
+    ///
+    /// The cache cannot be changed or emptied once a process runs, and ``returnFree()`` does not reach it.
+    static var tuningForIdleThreads: String {
+        ProcessEnvironment.value("GLIBC_TUNABLES") == nil ? "GLIBC_TUNABLES=glibc.malloc.tcache_count=1" : ""
+    }
+
     /// Returns freed memory to the kernel.
     ///
     /// The allocator would otherwise retain it until the process exits. This takes milliseconds, during which other

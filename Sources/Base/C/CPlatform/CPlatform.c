@@ -203,15 +203,16 @@ static int spawn(
 }
 
 int weir_start_program(
-    const char *path, char *const arguments[], const char *variable, int errors, int *identifier
+    const char *path, char *const arguments[], const char *variable, const char *tuning, int errors, int *identifier
 ) {
     size_t count = 0;
     while (environ[count] != NULL) count++;
-    char **variables = malloc((count + 2) * sizeof *variables);
+    char **variables = malloc((count + 3) * sizeof *variables);
     if (variables == NULL) return ENOMEM;
     memcpy(variables, environ, count * sizeof *variables);
     variables[count] = (char *)variable;
-    variables[count + 1] = NULL;
+    variables[count + 1] = *tuning == 0 ? NULL : (char *)tuning;
+    variables[count + 2] = NULL;
 
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);

@@ -72,12 +72,13 @@ int weir_start_attached(const char *path, char *const arguments[], int *identifi
 /*
  * Starts a program with a NULL-terminated list of arguments. Returns 0 or an errno.
  *
- * The child inherits the environment plus `variable`, given as NAME=value. Its standard input and output are /dev/null,
- * and its standard error is `errors`. It inherits no other descriptors, so it cannot keep a connection or lock of this
- * process open. It has its own process group, so that Ctrl-C reaches only this process.
+ * The child inherits the environment plus `variable` and, unless it is empty, `tuning`, both given as NAME=value. Its
+ * standard input and output are /dev/null, and its standard error is `errors`. It inherits no other descriptors, so it
+ * cannot keep a connection or lock of this process open. It has its own process group, so that Ctrl-C reaches only this
+ * process.
  */
 int weir_start_program(
-    const char *path, char *const arguments[], const char *variable, int errors, int *identifier
+    const char *path, char *const arguments[], const char *variable, const char *tuning, int errors, int *identifier
 );
 
 /* Returns whether a path is on a file system whose every change passes through this kernel. */

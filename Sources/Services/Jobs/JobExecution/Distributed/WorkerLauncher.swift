@@ -136,12 +136,14 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         socket: String,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        try self.launch(["--shared", "--listen", self.host], variable: "\(TenantMessage.variable)=\(socket)", onEnd)
+        let variable: String = "\(TenantMessage.variable)=\(socket)"
+        return try self.launch(["--shared", "--listen", self.host], variable: variable, isShared: true, onEnd)
     }
 
     private func launch(
         _ own: [String],
         variable: String,
+        isShared: Bool = false,
         _ onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
         var arguments: [String] = ["worker"] + own
@@ -155,7 +157,8 @@ package struct ChildWorkerLauncher: WorkerLauncher {
             ChildProcess.ownProgram,
             arguments: arguments,
             variable: variable,
-            readsErrors: self.log != nil
+            readsErrors: self.log != nil,
+            hasIdleThreads: isShared
         )
         let scratchDirectory = self.scratchDirectory
         return try ChildWorker(process, log: self.log ?? { _ in }) { end in
