@@ -99,6 +99,86 @@ class RelatedEdits(OnOneNode):
 
         self.assertRegex(done.stderr, "warning: the later definitions of the file cannot change together with .*misspelt")
 
+    def notices(self, query):
+        """Returns the warnings of a query, once the connection has the newest catalog."""
+        self.sql.run("CREATE OR REPLACE VIEW unrelated AS SELECT 1")
+        self.sql.notices.clear()
+        self.sql.run(query)
+        return " ".join(map(str, self.sql.notices))
+
+    def deploy_with_typo(self, factor, column="v", kind="VIEW"):
+        return self.deploy(f"VIEW a AS SELECT v * {factor} AS v FROM t", f"{kind} b AS SELECT {column} // {factor} AS v FROM a",
+                           "VIEW c AS SELECT 1 AS n", check=column == "v")
+
+    def test_a_corrected_file_ends_the_warning_that_its_invalid_later_definition_has_caused(self):
+        self.deploy_with_typo(1)
+
+        self.deploy_with_typo(100, "misspelt")
+
+        self.assertRegex(self.notices("TABLE b"), "may combine old and new definitions.*correct it and run it again")
+        self.assertEqual(self.notices("FROM a, c"), "")
+        self.deploy_with_typo(100)
+        self.assertEqual((self.notices("TABLE b"), self.sql.value("TABLE b")), ("", "10"))
+
+    def test_a_reverted_file_ends_the_warning_that_its_invalid_later_definition_has_caused(self):
+        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
+
+        self.deploy_with_typo(100, "misspelt", "MATERIALIZED VIEW")
+
+        self.sql.run("REFRESH MATERIALIZED VIEW b")
+        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
+        self.until(lambda: self.notices("TABLE b") == "", "the warning ends")
+        self.assertEqual(self.sql.value("TABLE b"), "10")
+
+    def test_a_plain_view_warns_until_the_revert_of_its_input_has_succeeded(self):
+        def deploy(factor, column="v", divisor="1"):
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT v * {factor} // {divisor} AS v FROM t",
+                        f"VIEW b AS SELECT {column} // {factor} AS v FROM a", check=False)
+
+        deploy(1)
+        deploy(100, "misspelt")
+
+        deploy(1, divisor="k")
+
+        self.assertEqual(self.sql.value("TABLE b"), "1000")
+        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        deploy(1)
+        self.assertEqual((self.notices("TABLE b"), self.sql.value("TABLE b")), ("", "10"))
+
+    def test_batch_views_warn_while_a_file_adds_an_input_between_their_edits(self):
+        def deploy(factor):
+            new = [f"MATERIALIZED VIEW n {BATCH} AS SELECT {factor} AS f", "VIEW p AS FROM n"] * (factor > 1)
+            self.deploy(f"MATERIALIZED VIEW a {BATCH} AS SELECT 10 * {factor} AS v", *new,
+                        f"MATERIALIZED VIEW b {BATCH} AS SELECT " + ("v // f AS v FROM a, p" if new else "v FROM a"),
+                        f"MATERIALIZED VIEW top {BATCH} AS FROM b")
+
+        self.assertEqual(self.silent_values(deploy), {"10"})
+
+    def test_readers_warn_while_a_file_edits_a_view_before_its_input(self):
+        def deploy(factor):
+            views = [f"MATERIALIZED VIEW a AS SELECT v * {factor} AS v FROM t", f"MATERIALIZED VIEW top AS SELECT v // {factor} AS v FROM a"]
+            self.deploy(*(views if factor == 1 else reversed(views)))
+
+        self.assertEqual(self.silent_values(deploy), {"10"})
+
+    def test_a_job_warns_if_it_is_submitted_with_both_sides_of_a_deployment(self):
+        def submit(view, schema=self.schema):
+            text = f"COPY (FROM {schema}.{view}) TO '{self.directory}/{schema}-{view}' (FORMAT 'debezium-json')"
+            done = self.weir("submit", self.write(f"{view}.sql", text))
+            self.cancel(done.stdout.split()[0])
+            return done.stderr
+
+        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
+        self.sql.run("CREATE VIEW p AS FROM b")
+
+        self.deploy_with_typo(100, "misspelt", "MATERIALIZED VIEW")
+
+        self.assertRegex(submit("p"), "may combine old and new definitions.*the job keeps the definitions")
+        self.assertNotIn("may combine", submit("c"))
+        self.run_all("CREATE VIEW public.p AS FROM c")
+        self.assertNotIn("may combine", submit("p", "public"))
+
     def test_a_read_during_a_deployment_warns_if_it_combines_both_versions(self):
         def deploy(factor):
             self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",

@@ -136,7 +136,7 @@ private struct Graph {
         input.version = SourceVersion(
             time: 5,
             until: 9,
-            origins: [7: .init(time: 4, digests: [0: 10, 3: 20], read: [3])]
+            origins: [7: .init(time: 4, digests: [0: 10, 3: 20], read: [3], generation: 2)]
         )
 
         #expect(ViewInput(entries: input.entries) == input)

@@ -9,13 +9,16 @@ import ProgramRuntime
 internal import QueryExecution
 
 extension ProgramReviews {
-    /// Returns the warnings about the materialized views that have been copied into a program.
+    /// Returns the warnings about the views that have been copied into a program.
     func viewWarnings(about program: JobSubmission) async throws -> [String] {
         try await self.onThread {
             let pinned = PinnedObjects(in: program.source)
-            guard !pinned.catalog.materializedViews.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
+            guard !pinned.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
+            let mixed: String? = catalog.warningOfMixedDefinitions(copiedInto: program.source)
+            guard !pinned.catalog.materializedViews.isEmpty else { return [mixed].compactMap(\.self) }
             let connectors = self.runtime.connectors(program.runParameters)
-            return SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors).map { [$0] } ?? []
+            let skew: String? = SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors)
+            return [mixed, skew].compactMap(\.self)
         }
     }
 

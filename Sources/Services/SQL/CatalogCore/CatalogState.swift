@@ -139,7 +139,7 @@ extension CatalogState {
         let readers: [ObjectKey] = self.keys(awaiting: generation)
         pending.invalidatesOldRows =
             object.current?.followsNewInput == true || readers.contains { self[$0]?.deferred != nil }
-            || self.hasChangedSibling(of: object)
+            || self.hasChangedSibling(of: object) || pending.isRequested && self.hasPostponedEdits(besides: object)
         // A refresh of an outdated batch view has applied the old definition to the present inputs.
         if pending.isOutdated { pending.followsNewInput = true }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)

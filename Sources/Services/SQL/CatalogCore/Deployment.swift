@@ -28,6 +28,12 @@ package struct Deployment: Sendable {
     /// The step of the defined object, followed by those of the views that change with it, each after its inputs.
     package var steps: [Step]
 
+    /// The views whose definitions in the running file belong to this change, but will run as separate statements.
+    package var postponedEdits: [ObjectKey] = []
+
+    /// The objects that receive the definitions which the user has written for them.
+    package var appliedEdits: [ObjectKey] = []
+
     package init(_ steps: [Step]) { self.steps = steps }
 }
 
@@ -146,7 +152,13 @@ extension CatalogState {
             let isAhead: Bool = group != nil && self[key]?.changeGroup == group
             self[key]?.current?.isAheadOfGroup = isAhead
         }
-        for step in deployment.steps { self.perform(step, outdates: step.key != root || hasOtherEdits) }
+        let mixed: [ObjectKey] = self.viewsWithMixedRows(rebuiltBy: deployment)
+        for step in deployment.steps {
+            self.perform(step, outdates: step.key != root || hasOtherEdits || mixed.contains(step.key))
+        }
+        for key in mixed { self[key]?.current?.followsNewInput = true }
+        for key in deployment.appliedEdits where self[key]?.awaitsEdit == true { self[key]?.awaitsEdit = false }
+        for key in deployment.postponedEdits { self[key]?.awaitsEdit = true }
         for (key, group) in groups { self[key]?.changeGroup = group }
     }
 

@@ -57,6 +57,7 @@ package struct PinnedObjects: Sendable {
             object?.deferred = nil
             object?.failure = nil
             object?.changeGroup = nil
+            object?.awaitsEdit = false
             let json = JSONValue(["key": .string(key.text), "row": object?.json])
             return "\n" + (isSQL ? Self.markers.sql : Self.markers.program) + json.text
         }.joined()

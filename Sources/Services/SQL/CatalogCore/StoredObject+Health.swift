@@ -59,14 +59,19 @@ extension StoredObject {
     /// Whether the view has such a warning, or is itself the cause of one.
     package func hasLineageWarnings(in catalog: CatalogState, now: Int64) -> Bool {
         self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
-            || self.warningOfMixedInput(in: catalog, changedAt: nil, now: now) != nil
+            || self.warningOfMixedInput(in: catalog, changedAt: nil, nil, now: now) != nil
     }
 
     /// The time in which a reader passes on a replaced input besides its freshness, and the longest such warning.
     private static let replacementDelays: (usual: Int64, limit: Int64) = (2_000, 10_000)
 
     /// Returns a warning while the view may still have rows that an input has computed from mixed definitions.
-    private func warningOfMixedInput(in catalog: CatalogState?, changedAt: Int64?, now: Int64) -> HealthWarning? {
+    package func warningOfMixedInput(
+        in catalog: CatalogState?,
+        changedAt: Int64?,
+        _ version: SourceVersion?,
+        now: Int64
+    ) -> HealthWarning? {
         guard let catalog, let current, let freshness = self.freshness else { return nil }
         let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
         let input: ObjectKey? = keys.filter { key in
@@ -79,6 +84,10 @@ extension StoredObject {
             {
                 return false
             }
+            if let read = version?.origins[input.oid]?.generation, read < time, read != input.current?.createdAt {
+                return true
+            }
+            // The version lacks an input that it has reached by two paths that disagree, or through a batch view.
             let (usual, limit) = Self.replacementDelays
             return now - freshness - (changedAt ?? .min < time ? limit : usual) < time
         }.min()
@@ -148,7 +157,8 @@ extension StoredObject {
             warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
         warnings += self.lineageWarnings(in: catalog)
-        let mixed: HealthWarning? = self.warningOfMixedInput(in: catalog, changedAt: checkpoint?.changedAt, now: now)
+        let (changedAt, version) = (checkpoint?.changedAt, checkpoint?.viewInput.version)
+        let mixed: HealthWarning? = self.warningOfMixedInput(in: catalog, changedAt: changedAt, version, now: now)
         warnings += [mixed, self.overdueRefresh(now: now)].compactMap(\.self)
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.viewInput.loss(since: generation.originalInput)

@@ -13,6 +13,7 @@ extension StoredObject {
                 JSONValue(["definition": $0.definition.json, "awaited": .array($0.awaited.map(JSONValue.string))])
             },
             "changeGroup": self.changeGroup.map { .count($0) },
+            "awaitsEdit": self.awaitsEdit ? .boolean(true) : nil,
             "failure": self.failure.map { JSONValue(strings: ["generation": $0.generation, "message": $0.message]) },
         ])
     }
@@ -41,6 +42,7 @@ extension StoredObject {
             object.deferred = DeferredDefinition(next, awaiting: deferred.list("awaited").compactMap(\.stringValue))
         }
         object.changeGroup = json.integer("changeGroup")
+        object.awaitsEdit = json[member: "awaitsEdit"] == .boolean(true)
         object.failure = json[member: "failure"].map {
             Failure(generation: $0.string("generation") ?? "", message: $0.string("message") ?? "")
         }

@@ -65,6 +65,9 @@ package struct StoredObject: Hashable, Sendable {
     /// The catalog version of the last deployment that has changed the object together with others.
     var changeGroup: Int?
 
+    /// Whether a file has changed others of that group without this object, and has not reached its definition since.
+    var awaitsEdit: Bool = false
+
     package init(_ kind: Kind, name: String, _ definition: Definition) {
         (self.kind, self.name, self.definition) = (kind, name, definition)
         self.key = ObjectKey(kind.namespace, name)

@@ -13,8 +13,11 @@ package struct SourceVersion: Hashable, Sendable {
         /// The tables on which the rows depend.
         package var read: Set<Int>
 
-        package init(time: Int64, digests: [Int: Int64], read: Set<Int>) {
-            (self.time, self.digests, self.read) = (time, digests, read)
+        /// The time at which the generation of that checkpoint was created, which distinguishes it from its successors.
+        package var generation: Int64?
+
+        package init(time: Int64, digests: [Int: Int64], read: Set<Int>, generation: Int64? = nil) {
+            (self.time, self.digests, self.read, self.generation) = (time, digests, read, generation)
         }
 
         /// Returns whether the tables that another checkpoint's reader uses are unchanged in this one.
@@ -64,7 +67,7 @@ package struct SourceVersion: Hashable, Sendable {
     /// Makes this version be behind all others, given a number that is unique, because the rows are not those of its origins.
     package mutating func disown(as digest: Int64) {
         self.origins = self.origins.mapValues {
-            Origin(time: 0, digests: $0.digests.mapValues { _ in digest }, read: $0.read)
+            Origin(time: 0, digests: $0.digests.mapValues { _ in digest }, read: $0.read, generation: $0.generation)
         }
     }
 
@@ -95,6 +98,7 @@ extension SourceVersion {
             guard let oid = words.first.flatMap({ Int($0) }) else { continue }
             var origin: Origin = self.origins.removeValue(forKey: oid) ?? Origin(time: 0, digests: [:], read: [])
             if words.count == 1 { origin.time = clamped(value) }
+            if words.count == 2, words[1] == "generation" { origin.generation = value }
             if words.count > 1, let table = Int(words[1]) {
                 origin.digests[table] = value
                 if words.count > 2 { origin.read.insert(table) }
@@ -107,6 +111,7 @@ extension SourceVersion {
         var entries: [String: Int64] = [Self.prefix + "time": self.time, Self.prefix + "until": self.until]
         for (oid, origin) in self.origins {
             entries["\(Self.prefix)\(oid)"] = origin.time
+            entries["\(Self.prefix)\(oid):generation"] = origin.generation
             for (table, digest) in origin.digests {
                 entries["\(Self.prefix)\(oid):\(table)\(origin.read.contains(table) ? ":read" : "")"] = digest
             }

@@ -51,7 +51,7 @@ final class StoredScope: StoredObjects {
     var relationNames: [String] { self.catalog.names(in: .relation) }
     var schemas: [String] { self.catalog.schemas }
     var warningOfMixedDefinitions: String? {
-        self.isDefining || self.tables.isEmpty ? nil : self.catalog.warningOfMixedDefinitions(in: self.used.keys)
+        self.isDefining ? nil : self.catalog.warningOfMixedDefinitions(in: self.used.keys)
     }
     private var isInNewDefinition: Bool { self.isDefining && self.expanding.isEmpty }
 

@@ -273,7 +273,7 @@ final class ViewFollower: Sendable {
             job: committed.job,
             loss: loss,
             of: checkpoint,
-            version: checkpoint.version(ofView: oid, job: committed.job),
+            version: checkpoint.version(ofView: oid, job: committed.job, generation: generation.createdAt),
             // A snapshot that is revoked must not keep its rows.
             versions: self.servesClients ? [] : versions,
             loadedAt: self.clock.now

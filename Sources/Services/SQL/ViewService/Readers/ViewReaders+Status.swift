@@ -75,8 +75,16 @@ extension ViewReaders {
     /// Asks for the health of a view's job on another thread, so that a late reply still reaches later reads.
     private func checkHealth(of view: StoredObject, startedAt start: Duration, _ wakeup: Wakeup) {
         let check: @Sendable () -> Void = { [follower] in
-            let (known, catalog) = follower.state.withLock { ($0.generations, $0.catalog) }
-            var sample = follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, known.jobs, [])
+            let (known, catalog, served) = follower.state.withLock {
+                ($0.generations, $0.catalog, $0.views[view.oid]?.served?.version)
+            }
+            let object: StoredObject = catalog?[view.key] ?? view
+            var sample = follower.manifests.sample(of: object, in: catalog, known.jobs, [])
+            // The rows that are served can be older than the newest manifest.
+            let now: Int64 = SystemWallClock().millisecondsSince1970
+            if let mixed = object.warningOfMixedInput(in: catalog, changedAt: .max, served, now: now) {
+                sample.health = JobHealth(sample.health.warnings + [mixed], checkpointAt: sample.health.checkpointAt)
+            }
             let isTimely: @Sendable () -> Bool = { follower.clock.now - start < CheckedHealth.timeout }
             let reply = try? self.addHealth(
                 to: &sample,

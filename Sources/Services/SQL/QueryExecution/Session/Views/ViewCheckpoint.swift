@@ -81,7 +81,7 @@ package struct ViewCheckpoint: Sendable {
     private static let unversionedMilliseconds: Int64 = 86_400_000
 
     /// Returns the version of the rows, which includes the view itself as an origin.
-    package func version(ofView oid: Int, job: UInt64) -> SourceVersion {
+    package func version(ofView oid: Int, job: UInt64, generation: Int64) -> SourceVersion {
         let createdAt: Int64 = self.manifest.createdAt
         var version =
             self.input.version ?? SourceVersion(time: createdAt, until: createdAt + Self.unversionedMilliseconds)
@@ -100,7 +100,8 @@ package struct ViewCheckpoint: Sendable {
         version.origins[oid] = .init(
             time: version.time,
             digests: digests.mapValues { Int64($0 & (.max >> 2)) },
-            read: [0]
+            read: [0],
+            generation: generation
         )
         return version
     }

@@ -27,7 +27,7 @@ struct Deployer: StatementComponent {
     ///
     /// If `repairs` is true, an unchanged view is rebuilt if it has failed or may be wrong.
     func deploy(repairs: Bool, replaces: Bool, rebuilding: String? = nil, _ bind: Bind) throws(QueryError) {
-        let (deployment, base, state, change) = try self.store(rebuilding: rebuilding, bind)
+        let (deployment, base, state, change) = try self.store(rebuilding: rebuilding, isEdit: repairs, bind)
         if let dryRun = self.server.dryRun { dryRun.record(deployment, base, state) }
         try change?.finish(in: state)
         var isStarted = false
@@ -76,6 +76,7 @@ struct Deployer: StatementComponent {
 
     private func store(
         rebuilding: String?,
+        isEdit: Bool,
         _ bind: Bind
     ) throws(QueryError) -> (Deployment, base: CatalogState, CatalogState, AddressChange?) {
         var attempt = 1
@@ -93,14 +94,16 @@ struct Deployer: StatementComponent {
                 )
                 try self.refreshCaptures(for: planner.deployment, in: base)
                 guard !self.cancellation.isCancelled else { throw .cancelled }
+                var deployment: Deployment = planner.deployment
+                if isEdit { deployment.appliedEdits.append(key) }
                 var change: AddressChange?
                 let state = try self.server.store.update { state throws(QueryError) in
-                    try state.apply(planner.deployment, plannedIn: base)
+                    try state.apply(deployment, plannedIn: base)
                     change = AddressChange(of: key, from: base, to: state, self.builder)
                     try change?.apply(to: &state)
                 }
                 if !self.isRefresh { planner.warnings.forEach(self.notify) }
-                return (planner.deployment, base, state, change)
+                return (deployment, base, state, change)
             } catch {
                 guard error == CatalogState.outdated, attempt < Self.bindingLimit else { throw error }
                 attempt += 1

@@ -59,8 +59,11 @@ struct DeploymentPlanner: StatementComponent {
         guard !edits.isEmpty, (try? self.builder.server.views.supportsLayers()) == true else { return false }
         // The root has been planned with the stored definitions of its inputs, so it cannot join their edits.
         let inputs: [StoredObject] = self.future.ancestors(of: self.future[root.key] ?? root)
-        guard (inputs + self.base.ancestors(of: root)).allSatisfy({ edits[$0.key] == nil }) else { return false }
+        let below: [ObjectKey] = (inputs + self.base.ancestors(of: root)).map(\.key).filter { edits[$0] != nil }
         var attempt: Self = self
+        let related: Set<ObjectKey> = DependentQueue(after: root, in: self.base, edits: edits).waiting
+        self.deployment.postponedEdits = related.union(below).filter { edits[$0] != nil }.sorted()
+        guard below.isEmpty else { return false }
         do { try attempt.planDependents(of: root, edits: edits) } catch {
             self.warnings.append(
                 "the later definitions of the file cannot change together with \(root.title), "
@@ -83,6 +86,8 @@ struct DeploymentPlanner: StatementComponent {
             guard !self.cancellation.isCancelled else { throw .cancelled }
             if let edit = entry.edit {
                 self.add(try self.step(of: entry.old, to: edit, after: entry.cause, before: queue.waiting))
+                self.deployment.appliedEdits.append(entry.old.key)
+                self.deployment.postponedEdits.removeAll { $0 == entry.old.key }
                 continue
             }
             if onlyCompletes, self.rebuilt.isEmpty, !self.completesRebuild(of: entry.old) { continue }
