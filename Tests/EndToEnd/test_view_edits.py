@@ -146,6 +146,28 @@ class RelatedEdits(OnOneNode):
         deploy(1)
         self.assertEqual((self.notices("TABLE b"), self.sql.value("TABLE b")), ("", "10"))
 
+    def test_a_reader_that_is_edited_before_its_input_warns_after_that_input_has_failed(self):
+        def deploy(factor, divisor="1"):
+            self.deploy(f"VIEW b AS SELECT v // {factor} AS v FROM a",
+                        f"MATERIALIZED VIEW a AS SELECT v * {factor} // {divisor} AS v FROM t", check=divisor == "1")
+
+        self.deploy("MATERIALIZED VIEW a AS SELECT v * 1 // 1 AS v FROM t", "VIEW b AS SELECT v // 1 AS v FROM a")
+
+        deploy(100, "k")
+
+        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        deploy(1)
+        self.until(lambda: self.notices("TABLE b") == "", "the warning ends")
+        self.assertEqual(self.sql.value("TABLE b"), "10")
+
+    def test_an_unchanged_reader_that_precedes_the_revert_of_its_input_keeps_its_warning(self):
+        self.deploy_with_typo(1)
+        self.deploy_with_typo(100, "misspelt")
+
+        self.deploy("VIEW b AS SELECT v // 1 AS v FROM a", "VIEW a AS SELECT misspelt AS v FROM t", check=False)
+
+        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+
     def test_batch_views_warn_while_a_file_adds_an_input_between_their_edits(self):
         def deploy(factor):
             new = [f"MATERIALIZED VIEW n {BATCH} AS SELECT {factor} AS f", "VIEW p AS FROM n"] * (factor > 1)
@@ -157,7 +179,8 @@ class RelatedEdits(OnOneNode):
 
     def test_readers_warn_while_a_file_edits_a_view_before_its_input(self):
         def deploy(factor):
-            views = [f"MATERIALIZED VIEW a AS SELECT v * {factor} AS v FROM t", f"MATERIALIZED VIEW top AS SELECT v // {factor} AS v FROM a"]
+            views = [f"MATERIALIZED VIEW a AS SELECT v * {factor} AS v FROM t",
+                     f"MATERIALIZED VIEW top AS SELECT v // {factor} AS v FROM a"]
             self.deploy(*(views if factor == 1 else reversed(views)))
 
         self.assertEqual(self.silent_values(deploy), {"10"})

@@ -154,7 +154,8 @@ extension CatalogState {
         }
         let mixed: [ObjectKey] = self.viewsWithMixedRows(rebuiltBy: deployment)
         for step in deployment.steps {
-            self.perform(step, outdates: step.key != root || hasOtherEdits || mixed.contains(step.key))
+            let isLate: Bool = self[step.key]?.awaitsEdit == true || mixed.contains(step.key)
+            self.perform(step, outdates: step.key != root || hasOtherEdits || isLate)
         }
         for key in mixed { self[key]?.current?.followsNewInput = true }
         for key in deployment.appliedEdits where self[key]?.awaitsEdit == true { self[key]?.awaitsEdit = false }

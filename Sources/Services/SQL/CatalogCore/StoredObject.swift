@@ -66,7 +66,7 @@ package struct StoredObject: Hashable, Sendable {
     var changeGroup: Int?
 
     /// Whether a file has changed others of that group without this object, and has not reached its definition since.
-    var awaitsEdit: Bool = false
+    package internal(set) var awaitsEdit: Bool = false
 
     package init(_ kind: Kind, name: String, _ definition: Definition) {
         (self.kind, self.name, self.definition) = (kind, name, definition)

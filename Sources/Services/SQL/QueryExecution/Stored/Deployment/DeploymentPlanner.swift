@@ -46,6 +46,8 @@ struct DeploymentPlanner: StatementComponent {
         self.add(first)
         self.later = self.session.server?.laterDefinitions.resolved(builder) ?? LaterDefinitions()
         if case .keep = first.action, self.rebuilt.isEmpty {
+            // A file that reverts a failed one may reach the view that has changed only later.
+            if old.awaitsEdit { _ = self.postponeEdits(after: old) }
             try self.planDependents(of: old, edits: [:], onlyCompletes: true)
         } else if !self.planWithEdits(after: old) {
             try self.planDependents(of: old, edits: [:])
@@ -54,16 +56,8 @@ struct DeploymentPlanner: StatementComponent {
 
     /// Plans the adjacent edits of related views too, so that no view is built from two versions of a file.
     private mutating func planWithEdits(after root: StoredObject) -> Bool {
-        var edits: [ObjectKey: LaterDefinitions.Edit] = self.later.adjacentEdits(in: self.base, self.builder)
-        edits[root.key] = nil
-        guard !edits.isEmpty, (try? self.builder.server.views.supportsLayers()) == true else { return false }
-        // The root has been planned with the stored definitions of its inputs, so it cannot join their edits.
-        let inputs: [StoredObject] = self.future.ancestors(of: self.future[root.key] ?? root)
-        let below: [ObjectKey] = (inputs + self.base.ancestors(of: root)).map(\.key).filter { edits[$0] != nil }
         var attempt: Self = self
-        let related: Set<ObjectKey> = DependentQueue(after: root, in: self.base, edits: edits).waiting
-        self.deployment.postponedEdits = related.union(below).filter { edits[$0] != nil }.sorted()
-        guard below.isEmpty else { return false }
+        guard let edits = self.postponeEdits(after: root) else { return false }
         do { try attempt.planDependents(of: root, edits: edits) } catch {
             self.warnings.append(
                 "the later definitions of the file cannot change together with \(root.title), "
@@ -73,6 +67,19 @@ struct DeploymentPlanner: StatementComponent {
         }
         self = attempt
         return true
+    }
+
+    /// Records the related edits that follow `root` in its file, and returns all adjacent ones if they can join it.
+    private mutating func postponeEdits(after root: StoredObject) -> [ObjectKey: LaterDefinitions.Edit]? {
+        var edits: [ObjectKey: LaterDefinitions.Edit] = self.later.adjacentEdits(in: self.base, self.builder)
+        edits[root.key] = nil
+        guard !edits.isEmpty, (try? self.builder.server.views.supportsLayers()) == true else { return nil }
+        let inputs: [StoredObject] = self.future.ancestors(of: self.future[root.key] ?? root)
+        let below: [ObjectKey] = (inputs + self.base.ancestors(of: root)).map(\.key).filter { edits[$0] != nil }
+        let related: Set<ObjectKey> = DependentQueue(after: root, in: self.base, edits: edits).waiting
+        self.deployment.postponedEdits = related.union(below).filter { edits[$0] != nil }.sorted()
+        // The root has been planned with the stored definitions of its inputs, so it cannot join their edits.
+        return below.isEmpty ? edits : nil
     }
 
     /// Plans the views above `root`; with `onlyCompletes`, only from the first rebuild that an earlier statement has left.
