@@ -185,22 +185,30 @@ class RelatedEdits(OnOneNode):
 
         self.assertEqual(self.silent_values(deploy), {"10"})
 
-    def test_a_job_warns_if_it_is_submitted_with_both_sides_of_a_deployment(self):
-        def submit(view, schema=self.schema):
-            text = f"COPY (FROM {schema}.{view}) TO '{self.directory}/{schema}-{view}' (FORMAT 'debezium-json')"
-            done = self.weir("submit", self.write(f"{view}.sql", text))
-            self.cancel(done.stdout.split()[0])
-            return done.stderr
+    def submission_warnings(self, view):
+        name = view if "." in view else f"{self.schema}.{view}"
+        text = f"COPY (FROM {name}) TO '{self.directory}/{name.replace('.', '-')}' (FORMAT 'debezium-json')"
+        done = self.weir("submit", self.write(f"{name}.sql", text))
+        self.cancel(done.stdout.split()[0])
+        return done.stderr
 
+    def test_a_job_warns_if_it_reads_a_view_whose_rebuild_has_failed(self):
+        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
+
+        self.deploy_with_typo(100, "v // (v - v)", "MATERIALIZED VIEW")
+
+        self.assertIn("its rebuild has not completed", self.submission_warnings("b"))
+
+    def test_a_job_warns_if_it_is_submitted_with_both_sides_of_a_deployment(self):
         self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
         self.sql.run("CREATE VIEW p AS FROM b")
 
         self.deploy_with_typo(100, "misspelt", "MATERIALIZED VIEW")
 
-        self.assertRegex(submit("p"), "may combine old and new definitions.*the job keeps the definitions")
-        self.assertNotIn("may combine", submit("c"))
+        self.assertRegex(self.submission_warnings("p"), "may combine old and new definitions.*the job keeps the definitions")
+        self.assertNotIn("may combine", self.submission_warnings("c"))
         self.run_all("CREATE VIEW public.p AS FROM c")
-        self.assertNotIn("may combine", submit("p", "public"))
+        self.assertNotIn("may combine", self.submission_warnings("public.p"))
 
     def test_a_read_during_a_deployment_warns_if_it_combines_both_versions(self):
         def deploy(factor):

@@ -2,9 +2,11 @@ internal import CatalogCore
 import Credentials
 import DataCore
 import DataService
+import Environment
 import FluentSyntax
 import HTTPTypes
 import JobsCore
+import Platform
 import ProgramRuntime
 internal import QueryExecution
 
@@ -14,7 +16,8 @@ extension ProgramReviews {
         try await self.onThread {
             let pinned = PinnedObjects(in: program.source)
             guard !pinned.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
-            let mixed: String? = catalog.warningOfMixedDefinitions(copiedInto: program.source)
+            let now: Int64 = SystemWallClock().millisecondsSince1970
+            let mixed: String? = catalog.warningOfMixedDefinitions(copiedInto: program.source, now: now)
             guard !pinned.catalog.materializedViews.isEmpty else { return [mixed].compactMap(\.self) }
             let connectors = self.runtime.connectors(program.runParameters)
             let skew: String? = SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors)

@@ -1,3 +1,5 @@
+internal import JobsCore
+
 extension StoredObject {
     /// Whether the object has an old definition, although others that change together with it may have their new ones.
     var lagsBehindGroup: Bool { self.changeGroup != nil && (self.awaitsEdit || self.isBeingReplaced) }
@@ -65,7 +67,7 @@ extension CatalogState {
     }
 
     /// Returns a warning if the definitions that a new job keeps may not suit each other or the rows that it reads.
-    package func warningOfMixedDefinitions(copiedInto source: [UInt8]) -> String? {
+    package func warningOfMixedDefinitions(copiedInto source: [UInt8], now: Int64) -> String? {
         let job = PinnedObjects(in: source)
         let text: String = String(decoding: source.prefix(job.programLength), as: UTF8.self).lowercased()
         // A job has copies of the objects with its names in all schemas, but can use only the schemas that it names.
@@ -75,6 +77,10 @@ extension CatalogState {
         let copies: [StoredObject] = job.catalog.expansion(of: named.map(\.key)).compactMap { job.catalog[$0] }
         let advice: String = "; the job keeps the definitions that it was submitted with"
         if let warning = self.warningOfMixedDefinitions(in: copies.map(\.key)) { return warning + advice }
+        for view in copies.compactMap({ self[$0.key] }) where view.current != nil {
+            let own = view.warnings(in: self, nil, now: now).first { $0.kind == .changedDefinitions }
+            if let notice = own?.notice(about: view) { return notice }
+        }
         // The deployment may have ended since the copies were made.
         guard copies.contains(where: { $0.kind == .materializedView }),
             let old = copies.first(where: { copy in
