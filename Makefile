@@ -174,13 +174,19 @@ check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --switches $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	scripts/with-suite check-parquet $(SUITES)/parquet $(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet
 
-.PHONY: check-sql-clients bench-views
+.PHONY: check-sql-clients bench-views bench-views-released
 bench-views: build test-broker ## Compare a materialized view with PostgreSQL's (FILTER=lookup selects workloads)
 	@scripts/setup --sql-clients
 	scripts/bench-layers $(WEIR) --filter '$(FILTER)'
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
 	scripts/build-released --optimised $(RELEASED_COMMIT) $(OPTIMISED_RELEASE)
 	scripts/bench-shared-views $(WEIR) --filter '$(FILTER)' --released $(OPTIMISED_RELEASE)
+
+bench-views-released: build test-broker ## Compare views and their layers with the previous release (FILTER=lookup selects workloads)
+	@scripts/setup --sql-clients
+	scripts/build-released --optimised $(RELEASED_COMMIT) $(OPTIMISED_RELEASE)
+	scripts/bench-layers $(WEIR) --filter '$(FILTER)' --released $(OPTIMISED_RELEASE)
+	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)' --seconds 1 --released $(OPTIMISED_RELEASE)
 
 check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
 	@scripts/setup --sql-clients
