@@ -62,9 +62,9 @@ class NamedTimers(harness.WithDirectory):
     def test_stopping_cancels_timers(self):
         self.check('((set) (send-after "1 h" (self) (ring "late") :name :t)) ((end) (stop))', ["(set)", "(end)"], [])
 
-    def test_a_restart_cancels_timers(self):
+    def test_a_reset_cancels_timers(self):
         self.check('((set) (send-after "1 h" (self) (ring "late") :name :t)) ((fail) (throw "no"))', ["(set)", "(fail)"], [],
-                   more="(define-supervisor boss :children [a])")
+                   more="(define-supervisor boss :children [a] (on-failure (lambda (_actor _error) 'reset)))")
 
     def test_the_top_level_has_no_named_timers(self):
         done = self.run_program("""(define-distributed-actor a :placement 'singleton (receive ((go) nil)))
@@ -74,6 +74,18 @@ class NamedTimers(harness.WithDirectory):
 
 
 class Actors(harness.WithDirectory):
+    def test_only_a_reset_erases_committed_state(self):
+        for verdict, expected in [("restart", "5"), ("stop", "5"), ("escalate", "5"), ("reset", "0")]:
+            done = self.run_program(f"""
+                (define-supervisor boss :strategy 'one-for-all :children [a] (on-failure (lambda (_actor _error) '{verdict})))
+                (define-distributed-actor a :placement 'keyed :state 0
+                  (receive ((add n) (become (+ state n))) ((fail _asker) (throw "no")) ((show asker) (! asker state))))
+                (! (actor a 1) (add 5))
+                (try (await (? (actor a 1) fail)) (catch _ nil))
+                (println (await (? (actor a 1) show)))""")
+
+            self.assertEqual(done.stdout.split(), [expected], verdict)
+
     def test_an_upgrade_receives_the_version_of_the_old_state(self):
         def run(options, keys):
             return self.printed(f"""

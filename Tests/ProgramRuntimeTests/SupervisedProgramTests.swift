@@ -32,6 +32,8 @@ import Testing
 
             """
 
+    private static let reset = "(on-failure (lambda (_actor _error) 'reset))"
+
     private static let watcher = """
         (define-distributed-actor watcher :placement 'singleton
           (receive
@@ -45,7 +47,7 @@ import Testing
 
     @Test func `one-for-one resets only the failed actor to its initial state`() throws {
         let lines = try self.run(
-            "(define-supervisor s :strategy 'one-for-one :children [a b c])" + Self.workers + """
+            "(define-supervisor s :strategy 'one-for-one :children [a b c] \(Self.reset))" + Self.workers + """
                 (! (actor a 1) (fail))
                 (println (ask (actor a 1)) (ask (actor a 2)) (ask (actor b 1)) (ask (actor c 1)))
                 """
@@ -56,7 +58,7 @@ import Testing
 
     @Test func `one-for-all restarts all actors of the supervisor`() throws {
         let lines = try self.run(
-            "(define-supervisor s :strategy 'one-for-all :children [a b c])" + Self.workers + """
+            "(define-supervisor s :strategy 'one-for-all :children [a b c] \(Self.reset))" + Self.workers + """
                 (! (actor b 1) (fail))
                 (println (map wait-for-zero [(actor a 1) (actor a 2) (actor b 1) (actor c 1)]))
                 """
@@ -67,7 +69,7 @@ import Testing
 
     @Test func `rest-for-one restarts the failed actor and the children listed after it`() throws {
         let lines = try self.run(
-            "(define-supervisor s :strategy 'rest-for-one :children [a b c])" + Self.workers + """
+            "(define-supervisor s :strategy 'rest-for-one :children [a b c] \(Self.reset))" + Self.workers + """
                 (! (actor b 1) (fail))
                 (println (map wait-for-zero [(actor b 1) (actor c 1)]) (ask (actor a 1)) (ask (actor a 2)))
                 """
@@ -98,7 +100,7 @@ import Testing
                 """
         )
 
-        #expect(lines.prefix(3) == ["failed 1 no", "0", "failed 1 type-mismatch"])
+        #expect(lines.prefix(3) == ["failed 1 no", "5", "failed 1 type-mismatch"])
         #expect(lines.last?.hasPrefix("a failed: + needs a number") == true)
     }
 
@@ -129,7 +131,7 @@ import Testing
             """
             (define-supervisor inner :children [a b] :max-restarts 0)
             (define-supervisor outer :children [inner c]
-              (on-failure (lambda (actor _error) (println "outer" (get actor :actor)) 'restart)))
+              (on-failure (lambda (actor _error) (println "outer" (get actor :actor)) 'reset)))
             """ + Self.workers + """
                 (! (actor a 1) (fail))
                 (println (map wait-for-zero [(actor a 1) (actor a 2) (actor b 1)]) (ask (actor c 1)))

@@ -184,7 +184,8 @@ import Testing
     @Test func `a supervisor restarts transient and durable actors together`() throws {
         let run = try self.run(
             """
-            (define-supervisor boss :strategy 'one-for-all :max-restarts 2 :children [quick slow])
+            (define-supervisor boss :strategy 'one-for-all :max-restarts 2 :children [quick slow]
+              (on-failure (lambda (_actor _error) 'reset)))
             (define-distributed-actor quick :state 0
               (receive ((add) (become (inc state))) ((fail) (throw "no")) ((look reply-to) (! reply-to state))))
             (define-distributed-actor slow :placement 'singleton :state 0

@@ -51,9 +51,11 @@ package struct ActorSupervisor: Hashable, Sendable {
 
 /// A supervisor's decision about an actor that has failed.
 package enum FailureVerdict: String, Sendable {
-    /// The actor is reset to its initial state.
+    /// A durable actor continues with its committed state, and a transient one with its initial state.
     case restart
-    /// The actor is stopped.
+    /// The actor returns to its initial state, even if it is durable.
+    case reset
+    /// The actor is stopped, but a durable one keeps its committed state.
     case stop
     /// The parent supervisor decides.
     case escalate
@@ -99,7 +101,7 @@ extension ActorMachine {
             machine.machine.host.begin(actor, state: .nil, at: moment, mayAct: true)
             let reply = try machine.machine.call(function, address, error)
             guard reply.isText, let verdict = FailureVerdict(rawValue: reply.text.string) else {
-                let reason = "the function must return 'restart, 'stop or 'escalate, not \(reply.typeName)"
+                let reason = "the function must return 'restart, 'reset, 'stop or 'escalate, not \(reply.typeName)"
                 throw EvaluationError(.invalidArgument(operation: ActorForms.onFailure, reason: reason), at: range)
             }
             return (verdict, machine.machine.host.takeStep(isTaken: true))

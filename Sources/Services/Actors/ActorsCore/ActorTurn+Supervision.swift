@@ -39,15 +39,27 @@ extension ActorTurn {
         var child = self.address.type
         for _ in supervision.supervisors {
             guard let place = supervision.supervisor(of: child) else { break }
-            switch try self.verdict(of: place, on: error, by: &machine, at: moment) {
-            case .restart:
-                if try self.restart(child, by: place, supervision, &machine, at: moment) { return }
-            case .stop: return self.end("failed: \(reason)")
+            let verdict = try self.verdict(of: place, on: error, by: &machine, at: moment)
+            switch verdict {
+            case .restart, .reset:
+                if try self.restart(child, by: place, supervision, erasing: verdict == .reset, &machine, at: moment) {
+                    return
+                }
+            case .stop: return self.stop(after: reason)
             case .escalate: break
             }
             child = supervision.supervisors[place].name
         }
-        if child != self.address.type { self.end("failed: \(reason)") }
+        if child != self.address.type { self.stop(after: reason) }
+    }
+
+    /// Stops a failed actor; a durable one resumes with its committed state if it receives another message.
+    private mutating func stop(after reason: String) {
+        guard !self.isPassing, var record = self.record else { return self.end("failed: \(reason)") }
+        self.end("failed: \(reason)")
+        record.watchers = []
+        self.record = record
+        (self.isChanged, self.isRemoved) = (true, false)
     }
 
     private mutating func verdict(
@@ -72,13 +84,14 @@ extension ActorTurn {
         }
     }
 
-    /// Restarts the actor.
+    /// Restarts the actor, which affects the state of durable actors only if `erasing` is true.
     ///
     /// Returns false if the restart limit has been reached or the actor cannot start.
     private mutating func restart(
         _ child: String,
         by place: Int,
         _ supervision: Supervision,
+        erasing: Bool,
         _ machine: inout ActorMachine,
         at moment: ActorMoment
     ) throws(EvaluationError) -> Bool {
@@ -89,7 +102,7 @@ extension ActorTurn {
             return false
         }
         do throws(EvaluationError) {
-            try self.resetState(by: &machine, at: moment)
+            if erasing || self.isPassing { try self.resetState(by: &machine, at: moment) }
         } catch {
             guard error.code != .cancelled else { throw error }
             self.note("\(supervisor.name) cannot restart \(self.address.type): \(error.code.message)")
@@ -102,7 +115,8 @@ extension ActorTurn {
                 milliseconds: supervisor.milliseconds
             )
         }
-        let others = supervision.restarted(with: child, by: place)
+        let kept = erasing ? [] : self.types.filter(\.isDurable).map(\.name)
+        let others = supervision.restarted(with: child, by: place).filter { !kept.contains($0) }
         if !others.isEmpty { self.post(.restartOthers(others, after: nil), to: self.address) }
         return true
     }
