@@ -282,11 +282,13 @@ class Catalog(WithCatalog):
             path = self.directory / f"saved-by-{user}.jsonl"
 
             with unittest.mock.patch.dict(os.environ, WEIR_TOKEN=token(user)):
-                errors = self.weir("data", "save", path).stderr
+                if user != "admin":
+                    self.assertIn("--without-catalog", self.weir("data", "save", path, check=False).stderr)
+                    self.assertFalse(path.exists())
+                self.weir("data", "save", path, *["--without-catalog"] * (user != "admin"))
 
             status = self.ask(user, "GET", "/v1/snapshot?space=sql%3Acatalog").status
-            self.assertEqual(("sql:catalog" in path.read_text(), "omits the SQL catalog" in errors, status),
-                             (True, False, 200) if user == "admin" else (False, True, 403))
+            self.assertEqual(("sql:catalog" in path.read_text(), status), (True, 200) if user == "admin" else (False, 403))
 
     def test_a_mask_does_not_reveal_a_password_that_equals_the_user_name(self):
         database = self.enterContext(Server())

@@ -251,7 +251,7 @@ extension ClusterNode {
     /// of the change.
     private static let idleMilliseconds: Int64 = 1_000
 
-    /// Leaves the cluster if this node has been asked to leave and is no longer a voter.
+    /// Leaves the cluster if this node has been asked to leave, is no longer a voter and has handed over its data.
     private func leaveIfAsked() {
         guard self.directory.nodes[self.id.node]?.status == .leaving, self.onRemoval != nil else { return }
         // A replica that is still loading may turn out to be a voter.
@@ -260,6 +260,7 @@ extension ClusterNode {
             return
         }
         guard self.now - self.decidedAt >= Self.idleMilliseconds else { return }
+        guard !self.services.contains(where: { $0.isHandingOver }) else { return }
         self.leave()
     }
 

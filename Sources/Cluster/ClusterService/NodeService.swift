@@ -46,6 +46,9 @@ package protocol NodeService: AnyObject, Sendable {
     /// If not, the request waits.
     func admits(_ request: GroupRequest, at now: Int64) -> Bool
 
+    /// Whether this node, which has been asked to leave, still has data that the other nodes must copy first.
+    var isHandingOver: Bool { get }
+
     /// Adds the service's metrics to `metrics`.
     func count(into metrics: inout NodeMetrics)
 
@@ -63,6 +66,8 @@ extension NodeService {
     package func received(_ message: [UInt8], from node: ReplicaID) {}
     package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {}
     package func ticked(_ node: isolated ClusterNode) {}
+
+    package var isHandingOver: Bool { false }
     package func admits(_ request: GroupRequest, at now: Int64) -> Bool { true }
     package var expectsNextMessage: Bool { false }
     package func count(into metrics: inout NodeMetrics) {}

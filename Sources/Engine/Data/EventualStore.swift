@@ -96,7 +96,12 @@ package struct EventualRow: Hashable, Sendable {
     package let key: [UInt8]
     package let value: EventualValue?
 
-    package init(key: [UInt8], value: EventualValue?) { (self.key, self.value) = (key, value) }
+    /// The remaining time to live, which only the rows of a backup have.
+    package let milliseconds: Int64?
+
+    package init(key: [UInt8], value: EventualValue?, milliseconds: Int64? = nil) {
+        (self.key, self.value, self.milliseconds) = (key, value, milliseconds)
+    }
 }
 
 /// The changes made to a collection since a given position in its change feed.

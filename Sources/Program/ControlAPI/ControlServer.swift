@@ -73,6 +73,8 @@ package struct ControlServer: Sendable {
     /// Closes all connections immediately.
     package func abort() { self.connections.abort() }
 
+    private var external: ExternalSpaces { ExternalSpaces(node: self.node, eventual: self.eventual) }
+
     private func addRoutes(of data: DataAccess, to router: Router<ControlContext>) {
         MapRoutes(data: data).add(to: router)
         QueueRoutes(data: data).add(to: router)
@@ -81,7 +83,7 @@ package struct ControlServer: Sendable {
         DeadLetterRoutes(data: data).add(to: router)
         LogRoutes(data: data).add(to: router)
         EventualRoutes(service: self.eventual).add(to: router)
-        DataRoutes(data: data).add(to: router)
+        DataRoutes(data: data, external: self.external).add(to: router)
         SQLRoutes(service: self.sql).add(to: router)
     }
 
@@ -113,7 +115,7 @@ package struct ControlServer: Sendable {
             to: router
         )
         MetricRoutes(node: self.node, runtime: self.runtime).add(to: router)
-        let backups = BackupService(data: data, runtime: self.runtime)
+        let backups = BackupService(data: data, external: self.external, runtime: self.runtime)
         defer { backups?.stop() }
         BackupService.addRoutes(of: backups, to: router)
         NodeRoutes(node: self.node, backups: backups, sql: self.sql).add(to: router)

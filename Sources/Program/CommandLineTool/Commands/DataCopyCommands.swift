@@ -73,10 +73,10 @@ struct ExportDataCommand: ToolCommand {
 struct SaveDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "save",
-        abstract: "Save a consistent snapshot of all program data while the cluster keeps running.",
+        abstract: "Save a snapshot of all program data while the cluster keeps running.",
         discussion: """
-            The file contains maps, queues, locks, and actors with their states and messages. It appears only \
-            when it is complete, and is readable only by you.
+            The file contains maps, queues, locks, counters, sets, Raft groups, the SQL catalog, and actors with \
+            their states and messages. It appears only when it is complete, and is readable only by you.
 
               weir data save backup-1.jsonl
             """
@@ -85,37 +85,39 @@ struct SaveDataCommand: ToolCommand {
     @Argument(help: "The file or s3:// object to write.", transform: OptionValue.fileOrObject)
     var file: String
 
+    @Flag(help: "Omit the SQL catalog, which only a token with the role admin can read.")
+    var withoutCatalog = false
+
     @OptionGroup var bucket: BucketOptions
     @OptionGroup var address: ServerAddress
 
     func perform(_ console: Console) -> CommandStatus {
         ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
         return console.reporting {
-            let uploaded = try ObjectURL(self.file).map { try self.upload(to: $0, console) }
-            let count = try uploaded ?? self.save(to: self.file, console)
+            let uploaded = try ObjectURL(self.file).map { try self.upload(to: $0) }
+            let count = try uploaded ?? self.save(to: self.file)
             console.note("saved \(count) rows and items")
             return .done
         }
     }
 
     /// Stages the snapshot in a file, so that a slow bucket does not make the node retain it.
-    private func upload(to url: ObjectURL, _ console: Console) throws -> Int {
+    private func upload(to url: ObjectURL) throws -> Int {
         let object = try self.bucket.folder(url)
         return try StagingDirectory().use { directory in
-            let count = try self.save(to: "\(directory)/data", console)
+            let count = try self.save(to: "\(directory)/data")
             try object.upload(file: "\(directory)/data")
             return count
         }
     }
 
-    private func save(to path: String, _ console: Console) throws -> Int {
+    private func save(to path: String) throws -> Int {
         let file = try SnapshotFile(path)
         defer { file.discard() }
-        if let problem = DataSpace.receive("/v1/snapshot", from: self.address, console: console, file.take) {
-            throw problem
-        }
+        let route = "/v1/snapshot" + (self.withoutCatalog ? "?catalog=false" : "")
+        if let problem = DataSpace.receive(route, from: self.address, file.take) { throw problem }
         guard let count = try file.finish() else {
-            throw BackupError("cannot save the data: the node stopped during the transfer; try again")
+            throw BackupError("cannot save the data: \(file.failure ?? "the node stopped during the transfer; try again")")
         }
         return count
     }
@@ -141,12 +143,10 @@ enum DataSpace {
     static func receive(
         _ path: String,
         from address: ServerAddress,
-        console: Console? = nil,
         _ take: @escaping ControlClient.Receiver
     ) -> ServerProblem? {
         do {
             let reply = try address.client().send(.get, path, seconds: self.seconds, to: take)
-            for notice in reply.notices { console?.note("warning: \(notice)") }
             return reply.status == 200 ? nil : ServerProblem(reply)
         } catch let error as ClusterError {
             return ServerProblem(status: .undecided, message: "\(error)", isPassing: true)

@@ -107,7 +107,7 @@ struct DataRestore {
                 return .refused
             }
             let server = ServerOptions(self.address)
-            let sizes = try server.reply(.get, "/v1/data", as: DataSizesDocument.self).0.spaces
+            let sizes = try server.reply(.get, "/v1/data?all=true", as: DataSizesDocument.self).0.spaces
             // A catalog that has only secrets consists of its head row, which the restore resets.
             let known = Set(sizes.filter { $0.name != CatalogRows.space || $0.rows > 1 }.map(\.name))
             for space in spaces where known.contains(space) {

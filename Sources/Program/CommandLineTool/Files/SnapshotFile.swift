@@ -19,7 +19,7 @@ final class SnapshotFile: Sendable {
     }
 
     /// An upper bound on the length of the last line, in bytes.
-    private static let tailBytes = 64
+    private static let tailBytes = 4_096
 
     private let path: String
     private let temporaryPath: String
@@ -58,6 +58,12 @@ final class SnapshotFile: Sendable {
         try self.file.synchronize()
         try self.disk.rename(self.temporaryPath, to: self.path)
         return count
+    }
+
+    /// The reason that the node has sent instead of the end marker.
+    var failure: String? {
+        let line = self.state.withLock { $0.tail }.split(separator: UInt8(ascii: "\n")).last ?? []
+        return (try? JSONDecoder().decode([String: String].self, from: Data(line)))?["error"]
     }
 
     /// Removes the temporary file.

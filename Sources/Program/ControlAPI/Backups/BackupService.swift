@@ -35,17 +35,19 @@ final class BackupService: NodeService {
     private static let observerPollInterval = Duration.seconds(15)
 
     private let data: DataAccess
+    private let external: ExternalSpaces
     private let runtime: RuntimeConfiguration
     private let settings: BackupSettings
     private let keys: (status: DataKey, lease: DataKey)
     private let state: Mutex<State>
 
     /// Returns nil if the node has no backup location.
-    init?(data: DataAccess, runtime: RuntimeConfiguration) {
+    init?(data: DataAccess, external: ExternalSpaces, runtime: RuntimeConfiguration) {
         guard let settings = runtime.backups, let status = DataKey(Self.space, "status \(settings.location)".utf8),
             let lease = DataKey(Self.space, "lease \(settings.location)".utf8)
         else { return nil }
         (self.data, self.runtime, self.settings, self.keys) = (data, runtime, settings, (status, lease))
+        self.external = external
         let name = String(SystemEntropy().next() | 1 << 63, radix: 16)
         let schedule = BackupSchedule(name: name, intervalMilliseconds: settings.intervalMilliseconds)
         self.state = Mutex(State(schedule: schedule))
@@ -119,7 +121,7 @@ final class BackupService: NodeService {
 
     private func start(_ status: BackupStatus) {
         self.state.withLock { $0.isCancelled = false }
-        let writer = BackupWriter(data: self.data, runtime: self.runtime, settings: self.settings) {
+        let writer = BackupWriter(data: self.data, external: self.external, runtime: self.runtime, settings: self.settings) {
             self.state.withLock { $0.isCancelled || $0.isStopped }
         }
         self.data.node.note("backup \(status.attempt) has started")

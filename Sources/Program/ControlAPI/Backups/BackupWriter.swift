@@ -21,6 +21,7 @@ import ProgramRuntime
 /// Isolation: a dedicated thread, because every method blocks.
 struct BackupWriter {
     let data: DataAccess
+    let external: ExternalSpaces
     let runtime: RuntimeConfiguration
     let settings: BackupSettings
     let isCancelled: @Sendable () -> Bool
@@ -65,10 +66,18 @@ struct BackupWriter {
         var manifest = BackupManifest(createdAt: time)
         let jobs = try self.jobs().compactMap(self.stage)
         let snapshot = try self.snapshot(matching: jobs.map(\.staged))
-        var lines = SnapshotLines(of: snapshot.store, spaces: nil)
-        manifest.spaceCount = lines.spaces.count
-        guard evenIfEmpty || manifest.spaceCount > 0 || !jobs.isEmpty else { return false }
-        manifest.dataChecksum = try folder[BackupManifest.dataName].write { Array((lines.next() ?? "").utf8) }
+        var lines = try Self.blocking { [external] in try await SnapshotStream(of: snapshot.store, and: external) }
+        guard evenIfEmpty || !lines.isEmpty || !jobs.isEmpty else { return false }
+        manifest.dataChecksum = try folder[BackupManifest.dataName].write {
+            let (part, rest) = try Self.blocking { [lines] in
+                var rest = lines
+                let part = try await rest.next()
+                return (part, rest)
+            }
+            lines = rest
+            return Array((part ?? "").utf8)
+        }
+        manifest.spaceCount = lines.spaceCount
         for (job, staged) in jobs {
             var entry = Self.entry(of: job)
             let (origin, target) = (job.program.savepoint, folder[entry.id])

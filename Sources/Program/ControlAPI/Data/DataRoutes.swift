@@ -11,17 +11,19 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 import ProgramRuntime
+import WireFormat
 
 /// The routes for administering the cluster's transactional store.
 ///
 /// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/data` | lists the key spaces, such as `map:users` and `actor:shop.fl`, with their sizes |
+/// | `GET /v1/data` | lists the key spaces, such as `map:users` and `actor:shop.fl`, with their sizes; `all=true` adds the external ones |
 /// | `DELETE /v1/data/SPACE` | removes all data in a space |
 /// | `GET /v1/snapshot` | returns a consistent snapshot as JSON lines; `space=map:users` limits it to that space |
-/// | `POST /v1/snapshot` | restores a batch of such lines atomically |
+/// | `POST /v1/snapshot` | restores a batch of such lines, those of the store atomically |
 struct DataRoutes {
     let data: DataAccess
+    let external: ExternalSpaces
 
     /// The maximum body size of a restore request, in bytes.
     private static let bodyBytesLimit = 32 << 20
@@ -30,22 +32,31 @@ struct DataRoutes {
     private static let removedBytes = 16 << 20
 
     func add(to router: Router<ControlContext>) {
-        router.get("/v1/data") { _, _ in try await self.list() }
+        router.get("/v1/data") { request, _ in try await self.list(request) }
         router.delete("/v1/data/:space") { request, _ in try await self.remove(try RequestPath(request).name) }
         router.get("/v1/snapshot") { request, context in try await self.snapshot(request, context) }
         router.post("/v1/snapshot") { request, _ in try await self.restore(request) }
     }
 
-    private func list() async throws -> Response {
+    private func list(_ request: Request) async throws -> Response {
         let store = try await self.data.copy()
         let sizes = try await BlockingThreads.shared.runIfActive { store.sizes }
-        let spaces = sizes.sorted { $0.key < $1.key }.map { name, size in
+        var spaces = sizes.sorted { $0.key < $1.key }.map { name, size in
             DataSizesDocument.Space(name: name, rows: size.rowCount, items: size.itemCount, bytes: size.byteCount)
+        }
+        if request.uri.queryParameters.get("all") == "true" {
+            for space in try await self.external.all() {
+                let (rows, bytes) = try await self.external.measure(space)
+                if rows > 0 { spaces.append(.init(name: space.name, rows: rows, items: 0, bytes: bytes)) }
+            }
         }
         return try .json(DataSizesDocument(spaces: spaces, bytes: store.byteCount))
     }
 
     private func remove(_ space: String) async throws -> Response {
+        if let external = try await self.external.all().first(where: { $0.name == space }) {
+            return try .json(RemovalDocument(bytes: Int64(try await self.external.measure(external, removes: true).bytes)))
+        }
         let bytes = try await self.data.copy().bytes[space] ?? 0
         guard bytes > 0 else {
             throw Problem(.notFound, "cannot remove '\(space)': there is no such space; 'weir data' lists them")
@@ -69,32 +80,32 @@ struct DataRoutes {
 
     // MARK: Snapshots
 
-    /// Returns a snapshot, in which only an administrator receives the catalog, because it can contain credentials.
+    /// Returns a snapshot; only an administrator receives the catalog, because it can contain credentials.
     private func snapshot(_ request: Request, _ context: ControlContext) async throws -> Response {
         let spaces = request.uri.queryParameters[values: "space"].map(String.init)
-        let omitted: String? = context.caller.grant?.role.includes(.admin) == false ? CatalogRows.space : nil
+        let omitted: String? = request.uri.queryParameters.get("catalog") == "false" ? CatalogRows.space : nil
         let store = try await self.data.copy()
-        var response = Self.stream(
-            SnapshotLines(of: store, spaces: spaces.isEmpty ? nil : Set(spaces), omitting: omitted)
-        )
-        if let omitted, spaces.isEmpty, store.bytes[omitted] != nil,
-            let name = HTTPField.Name(ControlClient.noticeHeader)
+        if spaces.isEmpty, omitted == nil, store.bytes[CatalogRows.space] != nil,
+            context.caller.grant?.role.includes(.admin) == false
         {
-            let notice = "the snapshot omits the SQL catalog; to include it, use a token with the role admin"
-            response.headers[name] = notice.replacing(" ", with: "%20")
+            throw Problem.insufficientScope(
+                "cannot save the SQL catalog: it needs a token with the role admin; to save only the other data, "
+                    + "add --without-catalog, or catalog=false to the request"
+            )
         }
-        return response
+        let wanted = spaces.isEmpty ? nil : Set(spaces)
+        return Self.stream(try await SnapshotStream(of: store, and: self.external, spaces: wanted, omitting: omitted))
     }
 
-    private static func stream(_ lines: SnapshotLines) -> Response {
+    private static func stream(_ lines: SnapshotStream) -> Response {
         let body = ResponseBody { writer in
             var lines = lines
-            while let part = try await BlockingThreads.shared.runIfActive({ [lines] in
-                var rest = lines
-                return rest.next().map { (text: $0, rest: rest) }
-            }) {
-                lines = part.rest
-                try await writer.write(NIOCore.ByteBuffer(string: part.text))
+            do {
+                while let part = try await lines.next() { try await writer.write(NIOCore.ByteBuffer(string: part)) }
+            } catch let problem as Problem {
+                // The status has been sent, so the reason takes the place of the end marker.
+                let line = JSONValue(["error": .string(problem.detail)]).text + "\n"
+                try await writer.write(NIOCore.ByteBuffer(string: line))
             }
             try await writer.finish(nil)
         }
@@ -104,12 +115,14 @@ struct DataRoutes {
     private func restore(_ request: Request) async throws -> Response {
         let body = try await request.wholeBody(upTo: Self.bodyBytesLimit)
         let remembered = try await RememberedRequest(request, "snapshot", body: .lines(body), in: self.data)
-        let (entries, saved) = try SnapshotLines.read(body)
+        let batch = try SnapshotLines.read(body)
+        let (entries, saved) = (batch.entries, batch.version)
         let operations = entries.map(\.operation)
-        guard operations.count < DataTransaction.portionLimit else {
+        let count = operations.count + batch.external.count
+        guard count < DataTransaction.portionLimit else {
             throw Problem(
                 .contentTooLarge,
-                "cannot restore \(operations.count) lines in one request; send fewer than "
+                "cannot restore \(count) lines in one request; send fewer than "
                     + "\(DataTransaction.portionLimit)"
             )
         }
@@ -121,6 +134,7 @@ struct DataRoutes {
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions
         }
+        try await self.external.write(batch.external)
         return try .json(VersionDocument(version: version))
     }
 }

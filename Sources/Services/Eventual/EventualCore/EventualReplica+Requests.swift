@@ -31,7 +31,7 @@ extension EventualReplica {
         let key: HashedKey? =
             switch operation {
             case .read(let key), .write(let key, _, _): HashedKey(key)
-            case .scan: nil
+            case .scan, .export: nil
             }
         var request = Request(
             number: number,
@@ -150,7 +150,8 @@ extension EventualReplica {
         case .read(let key) where isCurrent:
             return [EventualRow(key: key, value: self.value(of: HashedKey(key), in: collection) { now })]
         case .scan(let prefix) where isCurrent: return self.rows(of: collection, prefix: prefix, now: now)
-        case .read, .scan:
+        case .export where isCurrent: return self.rows(of: collection, prefix: [], now: now, withExpiry: true)
+        case .read, .scan, .export:
             let name = self.collections[collection].declaration.name
             let subject = request.key == nil ? "some of its keys" : "this key"
             throw .unavailable(

@@ -39,6 +39,9 @@ package struct EventualReplica: Sendable {
         /// Unchecked writes come from transactions that have already committed, so they are never rejected.
         case write([UInt8], EventualChange, isChecked: Bool)
         case scan(prefix: [UInt8])
+
+        /// A scan of all keys that also returns their times to live.
+        case export
     }
 
     /// The disk writes and messages that a replica step produces.
@@ -108,6 +111,9 @@ package struct EventualReplica: Sendable {
     package var isDirty: Bool { !self.dirty.isEmpty }
 
     // MARK: Collections
+
+    /// The collections that any node has opened.
+    package var declarations: [EventualCollection] { self.collections.map(\.declaration) }
 
     /// Returns the index of the given collection, creating the collection if necessary.
     package mutating func open(_ declaration: EventualCollection) throws(EvaluationError.Code) -> Int {
@@ -188,12 +194,15 @@ package struct EventualReplica: Sendable {
         return self.rows(of: collection, prefix: prefix, now: now)
     }
 
-    func rows(of collection: Int, prefix: [UInt8], now: Int64) -> [EventualRow] {
+    func rows(of collection: Int, prefix: [UInt8], now: Int64, withExpiry: Bool = false) -> [EventualRow] {
         var rows: [EventualRow] = []
         for shard in self.collections[collection].shards {
             for entry in shard.table.entries where entry.key.bytes.starts(with: prefix) {
                 guard let value = entry.cells.value(at: { now }) else { continue }
-                rows.append(EventualRow(key: entry.key.bytes, value: value))
+                // A concurrent put that outlives the visible one keeps the key alive.
+                let expiry = withExpiry ? entry.cells.map(\.expiry).max() ?? Cell.never : Cell.never
+                let milliseconds = expiry == Cell.never ? nil : max(1, expiry - now)
+                rows.append(EventualRow(key: entry.key.bytes, value: value, milliseconds: milliseconds))
             }
         }
         return rows
@@ -314,6 +323,12 @@ package struct EventualReplica: Sendable {
     // MARK: Metrics
 
     package var entryCount: Int { self.collections.reduce(0) { $1.shards.reduce($0) { $0 + $1.table.entries.count } } }
+
+    /// Whether this node may hold the only copy of some keys, so that it must not leave the cluster yet.
+    package var isNeeded: Bool {
+        let isReplica = self.placement.members.replicas.contains(self.node)
+        return self.isDirty || self.handoffCount > 0 || isReplica && self.entryCount > 0
+    }
 
     /// The number of buckets whose writes still have to be handed off to a replica.
     package var handoffCount: Int {

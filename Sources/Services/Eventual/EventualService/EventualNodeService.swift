@@ -44,7 +44,7 @@ package final class EventualNodeService: NodeService {
     /// The node's store, or nil until the service has started.
     package var store: (any EventualStore)? { self.local }
 
-    private var local: LocalEventualStore? { self.state.withLock { $0.store } }
+    package var local: LocalEventualStore? { self.state.withLock { $0.store } }
 
     /// Reads the stored data.
     ///
@@ -82,6 +82,8 @@ package final class EventualNodeService: NodeService {
             Wakeup().wait(milliseconds: Self.pollMilliseconds)
         }
     }
+
+    package var isHandingOver: Bool { self.local?.state.withLock { $0.replica.isNeeded } ?? false }
 
     package func stop() {
         let (store, server, threads) = self.state.withLock { ($0.store, $0.server.take(), $0.threads) }

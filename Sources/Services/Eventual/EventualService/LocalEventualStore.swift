@@ -269,6 +269,14 @@ package final class LocalEventualStore: EventualStore {
         return try self.request(.scan(prefix: prefix), in: collection)
     }
 
+    /// The collections that any node has opened.
+    package var collections: [EventualCollection] { self.state.withLock { $0.replica.declarations } }
+
+    /// Returns all entries of a collection with their times to live.
+    package func export(_ collection: EventualCollection) throws(EvaluationError.Code) -> [EventualRow] {
+        try self.request(.export, in: try self.open(collection))
+    }
+
     package func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges {
         let changes = self.state.withLock { $0.replica.changes(of: collection, after: position, now: self.now) }
         guard position == nil else { return changes }
