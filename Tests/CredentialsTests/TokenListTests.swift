@@ -22,12 +22,12 @@ import Testing
         let list = Self.list(text)
 
         #expect(Self.rights(list[Self.token]) == expected)
-        #expect(list.errors + list.warnings == [])
+        #expect(list.errors == [])
     }
 
     @Test(arguments: [
         "short", "role=read @", "@ role=", "@ role=Read", "@ role=read role=admin", "@ role=read progam=a.fl",
-        "@ program=", "@ program=jobs/a.fl", "@ role=read\n@",
+        "@ program=", "@ program=jobs/a.fl", "@ role=read\n@", "@ # a role=read", "@ rol=read", "@ read",
     ])
     func `an invalid line grants nothing, and its error does not quote the token`(text: String) {
         let list = Self.list(text)
@@ -35,11 +35,6 @@ import Testing
         #expect(list.count == 0)
         #expect(list.errors.count == 1)
         #expect(!list.errors.joined().contains(Self.token))
-    }
-
-    @Test(arguments: ["@ # role=read", "@ rol=read", "@ read"])
-    func `a role that has no effect is reported`(text: String) {
-        #expect(Self.list(text).warnings.count == 1)
     }
 
     @Test(arguments: 0..<20 as Range<UInt64>)

@@ -1,6 +1,8 @@
 """Roles of HTTP tokens, and changes of their file."""
+import os
 import re
 import subprocess
+import unittest.mock
 
 import harness
 import nodes
@@ -24,7 +26,8 @@ def token(name):
 
 
 LINES = ([f"{token(role)} role={role} # {role}" for role in ROLES]
-         + [f"{token('own-' + role)} program=own.fl role={role}" for role in ROLES] + [f"{token('old')} # alice"])
+         + [f"{token('own-' + role)} program=own.fl role={role}" for role in ROLES] + [f"{token('old')} # alice"]
+         + [f"{token('metrics')} role=metrics"])
 
 
 class Tokens(harness.WithCluster):
@@ -60,7 +63,9 @@ class Tokens(harness.WithCluster):
                 limited = [f"own-{role}" for role in roles if FOR_LIMITED_TOKENS.fullmatch(operation)]
                 if "/blobs/" in pattern:
                     roles, limited = ROLES[2:], []
-                names = ["unknown", "old", *ROLES, *(f"own-{role}" for role in ROLES)]
+                if operation == "GET /metrics":
+                    roles = ["metrics", *roles]
+                names = ["unknown", "old", "metrics", *ROLES, *(f"own-{role}" for role in ROLES)]
                 expected = {name: 401 if name == "unknown" else name in ["old", *roles, *limited] or 403 for name in names}
                 statuses = {name: self.ask(name, method, path, None if method == "GET" else "{}").status for name in names}
                 self.assertEqual({name: status if status in (401, 403) else True for name, status in statuses.items()}, expected, operation)
@@ -86,6 +91,18 @@ class Tokens(harness.WithCluster):
     def test_only_an_admin_reads_the_parameters_of_programs_in_a_snapshot(self):
         self.assertEqual([self.ask(name, "GET", "/v1/snapshot?space=program").status for name in ROLES], [403, 403, 200])
 
+    def test_only_an_admin_samples_the_input_of_a_job(self):
+        statuses = [self.ask(name, "GET", f"/v1/jobs/{self.ended}/records?stage=read").status for name in ROLES]
+        self.assertEqual(statuses, [403, 403, 409])
+
+    def test_a_parameter_from_a_file_is_a_secret(self):
+        program = self.write("salted.fl", '(println (count (str (param "salt") (param "plain"))))')
+        with unittest.mock.patch.dict(os.environ, WEIR_TOKEN=token("admin")):
+            job = self.weir("submit", program, "-D", f"salt@{self.write('salt', 'pepper')}", "-D", "plain=1").stdout.split()[0]
+
+        shown = self.ask("read", "GET", f"/v1/jobs/{job}/program").json
+        self.assertEqual((shown["args"], shown["secrets"]), ({"plain": "1"}, ["salt"]))
+
     def test_a_changed_file_takes_effect_on_open_connections_despite_an_invalid_line(self):
         self.addCleanup(self.reload, LINES, "write", 200)
         request = f"GET /v1/maps/x/x HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token('write')}\r\n\r\n".encode()
@@ -102,4 +119,4 @@ class Tokens(harness.WithCluster):
         done = subprocess.run([harness.WEIR, "node", "--data", self.directory / "unused", "--listen", "127.0.0.1:0",
                                "--http", "127.0.0.1:0", "--http-tokens", file], capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 2)
-        self.assertIn("line 1: the role must be read, write or admin", done.stderr)
+        self.assertIn("line 1: the role must be metrics, read, write or admin", done.stderr)

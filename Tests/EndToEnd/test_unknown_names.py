@@ -45,12 +45,21 @@ STATEMENTS = [
     "SET misspelt = 1", "SET 'table.misspelt' = 1", "SET disabled_optimisations = misspelt", "EXPLAIN (ANALYZE, misspelt) SELECT 1",
 ]
 
-# Earlier releases accepted these commands, so they succeed with a warning.
-WARNINGS = [
+REFUSALS = [
     (["sql", "SELECT 1", "-D", "kafak.brokers=x"], "did you mean 'kafka.brokers'"),
     (["sql", "SELECT 1", "-D", "postgres.pasword=x"], "did you mean 'postgres.password'"),
-    *(([command, "job.fl", "-D", "registry.url=x"], "registry.url=… has no effect") for command in ["run", "check", "explain"]),
-    (["schema", "in.csv", "-D", "delim=x"], "delim=… has no effect"),
+    *(([command, "job.fl", "-D", "registry.url=x"], "cannot use -D registry.url=") for command in ["run", "check", "explain"]),
+    (["schema", "in.csv", "-D", "delim=x"], "cannot use -D delim="),
+    (["sql", "SELECT 1", "--format", "csv", "--format=json"], "--format is given more than once"),
+    (["sql", "SET mode = batch", "--workers", "2", "--processes", "1"], "--processes is given more than once"),
+    (["run", "job.fl", "--memory", "64MiB", "--memory", "1GiB"], "--memory is given more than once"),
+    (["jobs", "--last", "1", "--last", "2"], "--last is given more than once"),
+    (["data", "list", "--server", "ADDRESS", "--server", "NODE"], "--server is given more than once"),
+    (["schema", "in.csv", "--with", "skip=1", "--with", "skip=0"], "--with skip=… is given more than once"),
+]
+
+# Earlier releases accepted these commands, so they succeed with a warning.
+WARNINGS = [
     (["sql", "CREATE TABLE t (a TEXT); COPY t FROM 'in.csv' (overwrite)"], "overwrite has no effect"),
     (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t /*+ OPTION('skip' = 1) */"], "OPTION has no effect"),
     (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t x /*+ OPTIONS('skip' = 1) */"], "in this position"),
@@ -65,12 +74,6 @@ WARNINGS = [
        "dateformat has no effect") for mode in ["batch", "stream"]),
     (["sql", "CREATE TABLE t (a TEXT) WITH (path = 'in.csv', dead_letter_path = 'bad'); FROM t"], "dead_letter_path has no effect"),
     (["sql", "CREATE VIEW v AS FROM 'in.csv'; FROM v /*+ OPTIONS('skip' = 1) */"], "no effect on a view"),
-    (["sql", "SELECT 1", "--format", "csv", "--format=json"], "--format is given more than once"),
-    (["sql", "SET mode = batch", "--workers", "2", "--processes", "1"], "--processes is given more than once"),
-    (["run", "job.fl", "--memory", "64MiB", "--memory", "1GiB"], "--memory is given more than once"),
-    (["jobs", "--last", "1", "--last", "2"], "--last is given more than once"),
-    (["data", "list", "--server", "ADDRESS", "--server", "NODE"], "--server is given more than once"),
-    (["schema", "in.csv", "--with", "skip=1", "--with", "skip=0"], "--with skip=… is given more than once"),
 ]
 
 
@@ -140,6 +143,13 @@ class UnknownNames(harness.WithDirectory):
         self.reports("config", "--config", self.write("node.yaml", f"{WRONG}: 1\n"))
         self.reports("config", WEIR_NODE_MISSPELT="1")
         self.reports("sql", "SELECT 1", "-D", f"@{self.write('parameters', f'postgres.{WRONG}=1')}")
+
+    def test_an_unknown_setting_or_a_repeated_option_is_refused(self):
+        for arguments, error in REFUSALS:
+            with self.subTest(arguments):
+                done = self.weir(*arguments)
+                self.assertEqual(done.returncode, 2, done.stderr)
+                self.assertIn(error, done.stderr)
 
     def test_a_name_that_a_release_accepted_causes_a_warning(self):
         for arguments, warning in WARNINGS:

@@ -65,7 +65,7 @@ package final class SocketListener: Sendable {
         _ = unsafe setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<CInt>.size))
     }
 
-    private static func address(of descriptor: CInt, isPeer: Bool) -> (host: String, port: Int) {
+    static func address(of descriptor: CInt, isPeer: Bool) -> (host: String, port: Int) {
         var count = socklen_t(MemoryLayout<sockaddr_storage>.size)
         var storage = [sockaddr](repeating: sockaddr(), count: Int(count) / MemoryLayout<sockaddr>.size)
         _ = unsafe isPeer ? getpeername(descriptor, &storage, &count) : getsockname(descriptor, &storage, &count)

@@ -2,7 +2,8 @@ private import CCrypto
 
 /// The SCRAM-SHA-256 verifiers (RFC 5802) of the tokens that can log in to the SQL server.
 ///
-/// The user is the token's name. Tokens without a name, with `program=` or with non-ASCII characters are left out.
+/// The user is the token's name. Tokens without a name, with `program=`, with the role `metrics` or with non-ASCII
+/// characters are left out.
 package struct LoginList: Sendable {
     /// A token with its permissions.
     package struct Login: Hashable, Sendable {
@@ -27,7 +28,7 @@ package struct LoginList: Sendable {
         var named: [([UInt8], TokenGrant)] = []
         let list = TokenList(bytes) { named.append(($0, $1)) }
         for (token, grant) in named where grant.program == nil && token.allSatisfy({ $0 < 0x80 }) {
-            guard list[String(decoding: token, as: UTF8.self)] != nil else { continue }
+            guard grant.role.includes(.read), list[String(decoding: token, as: UTF8.self)] != nil else { continue }
             let login = Login(grant: grant, token: Digest(of: token))
             self.verifiers[grant.name, default: [:]][login] =
                 previous?.verifiers[grant.name]?[login] ?? Self.derive(token, salt: Self.salt(of: grant.name))

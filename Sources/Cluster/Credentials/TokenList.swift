@@ -2,11 +2,13 @@
 package struct TokenGrant: Hashable, Sendable {
     /// An access level.
     ///
-    /// `admin` includes `write`, and `write` includes `read`.
+    /// Each role includes those before it.
     package enum Role: String, CaseIterable, Sendable {
-        case read, write, admin
+        case metrics, read, write, admin
 
-        package func includes(_ other: Role) -> Bool { self == other || self == .admin || other == .read }
+        package func includes(_ other: Role) -> Bool {
+            self == other || self == .admin || other == .metrics || self == .write && other == .read
+        }
     }
 
     /// The name that identifies the token in logs.
@@ -32,15 +34,10 @@ package struct TokenList: Sendable {
     /// The errors for invalid lines, whose tokens are not accepted.
     package private(set) var errors: [String] = []
 
-    /// The warnings for lines that are valid but probably grant more than their author intended.
-    package private(set) var warnings: [String] = []
-
     package static let fileBytesLimit = 1 << 20
     private static let tokenBytesMinimum = 16
 
     /// The maximum number of errors to record.
-    ///
-    /// The same limit applies to warnings.
     private static let messagesLimit = 10
     private static let blanks = Array(" \t\r".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
@@ -74,7 +71,7 @@ package struct TokenList: Sendable {
 
     package subscript(token: String) -> TokenGrant? { self.grants[Digest(of: Array(token.utf8))] }
 
-    private mutating func read(
+    private func read(
         _ line: ArraySlice<UInt8>,
         number: Int,
         named: ([UInt8], TokenGrant) -> Void
@@ -92,10 +89,12 @@ package struct TokenList: Sendable {
         }
         let name = comment.isEmpty ? "line \(number)" : String(decoding: comment, as: UTF8.self)
         let grant = try Self.grant(name, options.map { String(decoding: $0, as: UTF8.self) })
-        if Self.words(token).count > 1 {
-            self.warn(number, "the token contains whitespace; the only options are role= and program=")
-        } else if Self.words(comment).contains(where: Self.isAttribute) {
-            self.warn(number, "role= and program= have no effect after '#'")
+        // Either mistake would turn a line that was meant to restrict a token into an administrator's.
+        guard Self.words(token).count == 1 else {
+            throw LineError(reason: "the token contains whitespace; the only options are role= and program=")
+        }
+        guard !Self.words(comment).contains(where: Self.isAttribute) else {
+            throw LineError(reason: "role= or program= is inside the comment; move it before the '#'")
         }
         if !comment.isEmpty { named(Array(token), grant) }
         return (Digest(of: Array(token)), grant)
@@ -108,7 +107,7 @@ package struct TokenList: Sendable {
             let value = String(option.drop { $0 != "=" }.dropFirst())
             if option.hasPrefix("role="), role == nil {
                 role = TokenGrant.Role(rawValue: value)
-                guard role != nil else { throw LineError(reason: "the role must be read, write or admin") }
+                guard role != nil else { throw LineError(reason: "the role must be metrics, read, write or admin") }
             } else if option.hasPrefix("program="), program == nil {
                 guard !value.isEmpty, !value.contains("/") else {
                     throw LineError(reason: "the program must be a file name without a directory, such as shop.fl")
@@ -119,10 +118,6 @@ package struct TokenList: Sendable {
             }
         }
         return TokenGrant(name: name, role: role ?? .admin, program: program)
-    }
-
-    private mutating func warn(_ number: Int, _ text: String) {
-        if self.warnings.count < Self.messagesLimit { self.warnings.append("line \(number): \(text)") }
     }
 
     private static func isAttribute(_ word: ArraySlice<UInt8>) -> Bool {

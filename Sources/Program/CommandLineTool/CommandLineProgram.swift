@@ -51,7 +51,9 @@ package enum CommandLineProgram {
         if let help = TopicHelp(arguments) { return help.perform(console) }
         do {
             var command = try self.command(arguments)
-            for warning in RepeatedOptions.warnings(about: arguments, of: type(of: command)) { console.note(warning) }
+            let repetitions = RepeatedOptions.problems(with: arguments, of: type(of: command))
+            for problem in repetitions { console.note("error: \(problem)") }
+            guard repetitions.isEmpty else { return .refused }
             if command is NodeCommand {
                 ProcessOutput.startQueueing()
                 for note in NodeSettings.notes(on: ProcessInfo.processInfo.environment) { console.note(note) }
@@ -71,7 +73,8 @@ package enum CommandLineProgram {
         _ arguments: [String],
         variables: @autoclosure () -> [String: String] = ProcessInfo.processInfo.environment
     ) throws -> any ParsableCommand {
-        var arguments = try ParameterSources.resolved(arguments, variables: variables())
+        let submits = ["submit", "eval", "run"].contains(arguments.first)
+        var arguments = try ParameterSources.resolved(arguments, variables: variables(), marksSecrets: submits)
         // The argument parser would mistake SQL that starts with a `--` comment for an option.
         if arguments.first == "sql" {
             arguments = arguments.map { $0.hasPrefix("--") && $0.contains(where: \.isNewline) ? " " + $0 : $0 }

@@ -24,6 +24,9 @@ package struct ConnectorCatalog: ListingResolver {
     /// The parameter that keeps a restored job from deleting output.
     package static var keptOutputParameter: String { FilesConnector.keptOutputParameter }
 
+    /// The setting that names the brokers to which the Kafka password in the environment belongs.
+    package static var passwordBrokersSetting: String { KafkaConnector.passwordBrokersSetting }
+
     /// The connectors added by an application that embeds Weir.
     private static let added = Mutex<[any ConnectorFactory]>([])
 
@@ -46,7 +49,9 @@ package struct ConnectorCatalog: ListingResolver {
     }
 
     init(_ context: ConnectorContext) {
-        let defaults = context.defaults
+        var defaults = context.defaults
+        // Outside a node, the environment belongs to the user who chooses the brokers.
+        if !context.isRestricted { defaults[Self.passwordBrokersSetting] = nil }
         let stores = Self.makeStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [

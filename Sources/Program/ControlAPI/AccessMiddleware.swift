@@ -63,6 +63,26 @@ struct OriginMiddleware: RouterMiddleware {
     }
 }
 
+/// Middleware that serves only health checks, metrics and the empty dashboard to the other users of the machine.
+struct LocalUserMiddleware: RouterMiddleware {
+    /// The header in which ``RequestReception`` gives the reason for refusing the user of a connection.
+    static let header = "Weir-Refused-User"
+
+    private static let field = HTTPField.Name(Self.header)
+    private static let open = AccessMiddleware.open + ["/metrics"]
+
+    func handle(
+        _ request: Request,
+        context: ControlContext,
+        next: @concurrent (Request, ControlContext) async throws -> Response
+    ) async throws -> Response {
+        if let reason = Self.field.flatMap({ request.headers[$0] }), !Self.open.contains(request.uri.path) {
+            throw Problem(.forbidden, "cannot \(request.method) \(request.uri.path): \(reason)")
+        }
+        return try await next(request, context)
+    }
+}
+
 /// Middleware that requires a bearer token for all requests except health checks and the dashboard page, which prompts
 /// the user for a token.
 struct AccessMiddleware: RouterMiddleware {
@@ -71,7 +91,7 @@ struct AccessMiddleware: RouterMiddleware {
     /// A function that returns the name of the program that a job runs, or nil if there is no such job.
     let programOfJob: @Sendable (UInt64) async throws -> String?
 
-    private static let open = ["/healthz", "/readyz"] + DashboardRoutes.paths
+    fileprivate static let open = ["/healthz", "/readyz"] + DashboardRoutes.paths
     private static let scheme = "bearer "
 
     func handle(

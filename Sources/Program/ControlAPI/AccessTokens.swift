@@ -28,8 +28,6 @@ final class AccessTokens: Sendable {
         }
     }
 
-    var warnings: [String] { self.list.withLock { $0.warnings }.map { "\(self.path), \($0)" } }
-
     /// Returns the permissions of the given token, or nil if the token is unknown.
     func grant(of token: String) -> TokenGrant? { self.list.withLock { $0 }[token] }
 
@@ -52,7 +50,6 @@ final class AccessTokens: Sendable {
                 self.list.withLock { $0 = list }
                 onChange(bytes)
                 for error in list.errors { log("warning: \(self.path), \(error); the line is ignored") }
-                for warning in self.warnings { log("warning: \(warning)") }
                 log("reloaded \(list.count) \(list.count == 1 ? "token" : "tokens") from '\(self.path)'")
             }
         }

@@ -2,6 +2,7 @@ package import APIClient
 import FoundationEssentials
 import HummingbirdCore
 import NIOCore
+package import Platform
 import SecureChannels
 
 /// The authentication and TLS settings of a node's HTTP API.
@@ -12,6 +13,9 @@ package struct ControlAccess: Sendable {
     /// The tokens accepted in `Authorization: Bearer …`, or nil if all requests are allowed.
     private(set) var tokens: AccessTokens?
     private var tokensPath: String?
+
+    /// The only users whose requests are served, or nil if the user of a connection does not matter.
+    package var localUsers: LocalUsers?
 
     /// Additional host names by which users reach the node, such as that of a proxy, each with an optional port.
     package var hosts: [String] = []
@@ -31,7 +35,7 @@ package struct ControlAccess: Sendable {
     package var warnings: [String] {
         [self.certificate?.key, self.tokensPath].compactMap(\.self).filter { Self.isOpen($0) }.map { path in
             "every user of this machine can read the secrets in '\(path)'; restrict access with chmod o= '\(path)'"
-        } + (self.tokens?.warnings ?? [])
+        }
     }
 
     private static func isOpen(_ path: String) -> Bool {
@@ -49,11 +53,11 @@ package struct ControlAccess: Sendable {
     ) throws(ControlAccessError)
         -> @Sendable (@escaping HTTPChannelHandler.Responder) -> ServedChannel<ReceivingChannel>
     {
-        let tls = try self.makeTLSContext()
+        let (tls, users) = (try self.makeTLSContext(), self.localUsers)
         return { responder in
             // Idle timeouts are enforced by `RequestReception`, which sees all requests.
             let channel = HTTP1Channel(responder: responder, configuration: .init(idleTimeout: nil))
-            return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls), in: connections)
+            return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls, users: users), in: connections)
         }
     }
 

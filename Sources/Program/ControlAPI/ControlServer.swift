@@ -101,6 +101,7 @@ package struct ControlServer: Sendable {
         let hosts = [self.address.host] + self.access.hosts
         let origins = OriginMiddleware(hosts: hosts, isOpen: self.access.tokens == nil)
         router.add(middleware: origins)
+        if self.access.localUsers != nil { router.add(middleware: LocalUserMiddleware()) }
         let jobs = JobsClient(self.node)
         let access = self.access.tokens.map { tokens in
             AccessMiddleware(tokens: tokens) { try await jobs.job($0).map { String($0.program.programName) } }

@@ -92,13 +92,22 @@ extension Request {
     ///
     /// - Throws: An error if the body is larger than `limit` bytes.
     func wholeBody(upTo limit: Int) async throws -> [UInt8] {
-        do {
-            return Array(try await self.body.collect(upTo: limit).readableBytesView)
-        } catch is NIOTooManyBytesError {
+        guard let body = try await self.body(upTo: limit) else {
             throw Problem(
                 .contentTooLarge,
                 "cannot \(self.method) \(self.uri.path): the body exceeds the limit of \(limit) bytes"
             )
+        }
+        return body
+    }
+
+    /// Returns the body, or nil as soon as its announced or received length exceeds the limit.
+    func body(upTo limit: Int) async throws -> [UInt8]? {
+        if let length = self.headers[.contentLength], Int(length) ?? .max > limit { return nil }
+        do {
+            return Array(try await self.body.collect(upTo: limit).readableBytesView)
+        } catch is NIOTooManyBytesError {
+            return nil
         }
     }
 }

@@ -3,6 +3,7 @@ import HummingbirdCore
 import Logging
 import NIOCore
 import NIOHTTP1
+import Platform
 import SecureChannels
 import Synchronization
 
@@ -27,6 +28,9 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     let presence = ClientPresence()
+
+    /// The reason why the user of this connection is not served, which ``LocalUserMiddleware`` enforces.
+    private let userRefusal: String?
     private let bodyTime: TimeAmount
     private let idleTime: TimeAmount
 
@@ -59,7 +63,8 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     ///
     /// `bodyTime` is the timeout for receiving a request body, and `idleTime` is the timeout for an idle connection.
     /// Neither limits how long a client may wait for a response.
-    init(bodyTime: TimeAmount = .seconds(90), idleTime: TimeAmount = .seconds(90)) {
+    init(bodyTime: TimeAmount = .seconds(90), idleTime: TimeAmount = .seconds(90), userRefusal: String? = nil) {
+        self.userRefusal = userRefusal
         self.bodyTime = bodyTime
         self.idleTime = idleTime
     }
@@ -117,6 +122,8 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             head.headers.replaceOrAdd(name: "Connection", value: "close")
             self.last = LastRequest(head: head, refusal: nil)
         }
+        // The fast path leaves a request with this header to the router.
+        if let userRefusal { head.headers.replaceOrAdd(name: LocalUserMiddleware.header, value: userRefusal) }
         self.isReadingBody = true
         self.awaitsContinue = fields.expectsContinue
         self.askForBody(context)
@@ -259,14 +266,18 @@ struct ReceivingChannel: ServerChildChannel {
 
     /// The TLS context, or nil for plain HTTP.
     let tls: TLSContext?
+    let users: LocalUsers?
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
         do { try self.tls?.secureServer(channel) } catch { return channel.eventLoop.makeFailedFuture(error) }
         let keys = self.keys
+        let endpoint = { (address: SocketAddress?) in (host: address?.ipAddress ?? "", port: address?.port ?? 0) }
+        let refusal = self.users?.refusal(of: endpoint(channel.remoteAddress), at: endpoint(channel.localAddress))
         return self.base.setup(channel: channel, logger: logger).flatMapThrowing { value in
             let pipeline = channel.pipeline.syncOperations
             let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
-            try pipeline.addHandlers(RequestReception(), PlainKeyRequests(keys), position: .after(decoder))
+            let reception = RequestReception(userRefusal: refusal)
+            try pipeline.addHandlers(reception, PlainKeyRequests(keys), position: .after(decoder))
             return value
         }
     }

@@ -33,7 +33,8 @@ struct RoutePermission: Equatable {
             case "jobs" where parts.contains("blobs"): (.admin, .cluster)
             case "jobs", "eval": (isRead ? .read : .admin, parts.count > 1 ? .job : .program)
             case "nodes", "load", "openapi.json": isRead ? (.read, .any) : (.admin, .cluster)
-            case "data", "backups", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)
+            case "data", "backups", "snapshot", "services", "traces": (isRead ? .read : .admin, .cluster)
+            case "metrics": (isRead ? .metrics : .admin, .cluster)
             // The SQL process checks the role for each statement.
             case "sql": (.read, .cluster)
             default: (.admin, .cluster)

@@ -134,7 +134,7 @@ struct ListBackupsCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        guard ConnectorDefaults.accepts(self.bucket.values.keys.sorted(), console) else { return .refused }
         return console.reporting {
             let backups = try StoredBackup.find(in: try self.bucket.folder(self.url), console)
             guard !self.json else {
@@ -177,7 +177,7 @@ struct BackupProgramCommand: ToolCommand {
     @OptionGroup var bucket: BucketOptions
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        guard ConnectorDefaults.accepts(self.bucket.values.keys.sorted(), console) else { return .refused }
         return console.reporting {
             let backup = try StoredBackup.find(in: try self.bucket.folder(self.url), limit: 1, console).last
             console.write(text: try backup?.job(self.job).submission.source ?? "")

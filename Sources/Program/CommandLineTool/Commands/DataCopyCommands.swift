@@ -92,7 +92,7 @@ struct SaveDataCommand: ToolCommand {
     @OptionGroup var address: ServerAddress
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        guard ConnectorDefaults.accepts(self.bucket.values.keys.sorted(), console) else { return .refused }
         return console.reporting {
             let uploaded = try ObjectURL(self.file).map { try self.upload(to: $0) }
             let count = try uploaded ?? self.save(to: self.file)

@@ -76,7 +76,7 @@ struct RestoreDataCommand: ToolCommand {
     @OptionGroup var address: ServerAddress
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        guard ConnectorDefaults.accepts(self.bucket.values.keys.sorted(), console) else { return .refused }
         let restore = DataRestore(address: self.address, replace: self.replace, console: console)
         guard let url = ObjectURL(self.file) else { return restore.run(self.file, name: self.file) }
         return console.reporting { try restore.run(self.bucket.folder(url)) }

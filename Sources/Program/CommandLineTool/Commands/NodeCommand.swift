@@ -105,6 +105,15 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
+            "A group whose members may use the HTTP API and the SQL port if there are no tokens. (default: only the "
+                + "node's user and root may)",
+            valueName: "name"
+        )
+    )
+    var clientGroup: String?
+
+    @Option(
+        help: ArgumentHelp(
             "An additional host name by which clients reach the node, such as that of a proxy. Repeatable.",
             valueName: "name[:port]"
         )
@@ -192,7 +201,7 @@ struct NodeCommand: ToolCommand {
     )
     var python: String?
 
-    @Flag(help: "Allow listening on non-loopback addresses without encryption.")
+    @Flag(help: "Allow unencrypted connections from other machines, and serve every client if there are no tokens.")
     var insecure = false
 
     @OptionGroup(title: "Backups") var backups: BackupOptions
@@ -205,6 +214,11 @@ struct NodeCommand: ToolCommand {
         guard self.token == nil, self.formation.clusterSecret == nil else { return true }
         // A node with invalid credentials reports what is wrong with them, and does not start.
         do { return try store.load(at: SystemWallClock().millisecondsSince1970) != nil } catch { return true }
+    }
+
+    private var localUsers: LocalUsers? {
+        guard self.httpTokens == nil, !self.insecure else { return nil }
+        return LocalUsers(group: self.clientGroup) ?? LocalUsers(group: nil)
     }
 
     func validate() throws {
@@ -230,6 +244,9 @@ struct NodeCommand: ToolCommand {
                         + "trusted network"
                 )
             }
+        }
+        guard LocalUsers(group: self.clientGroup) != nil else {
+            throw ValidationError("cannot use --client-group \(self.clientGroup ?? ""): this machine has no such group")
         }
         guard (self.httpCertificate == nil) == (self.httpKey == nil) else {
             throw ValidationError("--http-certificate and --http-key must be used together")
@@ -301,7 +318,7 @@ struct NodeCommand: ToolCommand {
         configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()
         configuration.clusterName = self.cluster
         var access = ControlAccess()
-        access.hosts = self.httpHost
+        (access.hosts, access.localUsers) = (self.httpHost, self.localUsers)
         if let chain = self.httpCertificate, let key = self.httpKey { access.certificate = (chain, key) }
         do {
             if let file = self.httpTokens { try access.readTokens(file) }
@@ -322,6 +339,7 @@ struct NodeCommand: ToolCommand {
         runtime.allowsInsecureServices = self.insecure
         runtime.sql?.address = self.sql.flatMap { NodeAddress($0) }
         runtime.sql?.memoryBytes = self.sqlMemory
+        runtime.sql?.localUsers = access.localUsers
         if self.sql != nil { runtime.sql?.certificate = access.certificate }
         let run = NodeProcess(configuration: configuration, runtime: runtime, http: http, access: access, log: log) {
             line in

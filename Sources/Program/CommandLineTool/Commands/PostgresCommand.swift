@@ -47,7 +47,7 @@ struct PostgresSlotsCommand: ToolCommand {
     var json = false
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.parameters.map(\.name), console)
+        guard ConnectorDefaults.accepts(self.parameters.map(\.name), console) else { return .refused }
         let defaults = ConnectorDefaults.values(Dictionary(self.parameters.map { ($0.name, $0.value) }) { $1 })
         guard self.url != nil || defaults["postgres.url"] != nil else {
             console.note(

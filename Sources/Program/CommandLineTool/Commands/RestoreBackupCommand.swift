@@ -7,7 +7,9 @@ import ConnectorCatalog
 import CoreTypes
 import FluentSyntax
 import Foundation
+import JobManagement
 import JobPlan
+import JobsCore
 import ObjectStorage
 import Platform
 
@@ -149,6 +151,7 @@ struct RestoreBackupCommand: ToolCommand {
         for (name, value) in self.bucket.values where name.hasPrefix("\(job.id):") {
             args[String(name.dropFirst(job.id.count + 1))] = value
         }
+        for name in job.secrets { args[JobSubmission.secrecyParameter(of: name)] = "" }
         args[ConnectorCatalog.keptOutputParameter] = String(
             self.overwrite ? 0 : SystemWallClock().millisecondsSince1970
         )

@@ -230,7 +230,7 @@ struct SchemaCommand: ToolCommand {
     @OptionGroup var output: ResultFormatOption
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.parameters.map(\.name), console)
+        guard ConnectorDefaults.accepts(self.parameters.map(\.name), console) else { return .refused }
         let shell = SQLShell(
             options: QueryOptions(),
             connectors: ConnectorCatalog(

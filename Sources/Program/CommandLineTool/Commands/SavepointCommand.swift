@@ -58,7 +58,7 @@ struct SavepointCommand: ToolCommand {
     private static let seconds: Int64 = 3_600
 
     func perform(_ console: Console) -> CommandStatus {
-        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        guard ConnectorDefaults.accepts(self.bucket.values.keys.sorted(), console) else { return .refused }
         return ServerOptions.isJob(self.origin) ? self.copyJob(console) : self.copyDirectory(console)
     }
 

@@ -1,3 +1,4 @@
+import ConnectorCatalog
 import ConnectorKit
 import Platform
 
@@ -16,21 +17,27 @@ enum ConnectorDefaults {
     ]
 
     /// The prefixes of the settings whose names are checked when they are used.
-    private static let prefixes = ["fsspec.", "iceberg.", "kafka.", "s3.", "secret."]
+    private static let prefixes = ["fsspec.", "iceberg.", "kafka.", "s3.", "secret.", "weir."]
     private static let names = [
         "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
-        "files.allow-partial", "files.assume-moved", "weir.keep-output-before", "weir.development-broker",
-        "weir.allow-duplicates-until",
+        "files.allow-partial", "files.assume-moved",
     ]
 
-    /// Prints a warning for each name that is not a setting of a connector.
-    static func warn(ofUnknown given: [String], _ console: Console) {
-        for name in given where !self.names.contains(name) && !self.prefixes.contains(where: name.hasPrefix) {
+    /// Returns an error message for each name that is not a setting of a connector.
+    static func problems(with given: [String]) -> [String] {
+        given.filter { !self.names.contains($0) && !self.prefixes.contains(where: $0.hasPrefix) }.map { name in
             let rest = String(name.drop { $0 != "." }.dropFirst())
             let nearest = NearestName.of(name, among: self.names + self.prefixes.map { $0 + rest })
-            let help = nearest.map { "; did you mean '\($0)'?" } ?? ""
-            console.note("warning: -D \(name)=… has no effect, because no connector has such a setting\(help)")
+            let help = nearest.map { "did you mean '\($0)'?" } ?? "remove it"
+            return "cannot use -D \(name)=…: no connector has such a setting; \(help)"
         }
+    }
+
+    /// Prints an error for each name that is not a setting of a connector, and returns whether there is none.
+    static func accepts(_ given: [String], _ console: Console) -> Bool {
+        let problems = self.problems(with: given)
+        for problem in problems { console.note("error: \(problem)") }
+        return problems.isEmpty
     }
 
     /// Prints a warning if a submitted program may rely on this process's brokers, which the nodes do not receive.
@@ -52,7 +59,10 @@ enum ConnectorDefaults {
         for (variable, name) in self.variables {
             if let value = ProcessEnvironment.value(variable) { values[name] = value }
         }
+        let password = "kafka.sasl.password"
+        let owners = values[password] != nil && parameters[password] == nil ? values["kafka.brokers"] ?? "" : nil
         for (name, value) in parameters where name.contains(".") { values[name] = value }
+        values[ConnectorCatalog.passwordBrokersSetting] = owners
         return values
     }
 }

@@ -1,5 +1,7 @@
 import ArgumentParser
 import Environment
+import JobManagement
+import JobsCore
 import Platform
 
 /// Functions that read `-D` values from files and environment variables, because the command line is visible to every
@@ -16,8 +18,13 @@ enum ParameterSources {
 
     /// Returns the arguments with each `-D` value expanded to `name=value`.
     ///
-    /// It also splits `-Dname=value`, which the parser would read as an option `Dname`.
-    static func resolved(_ arguments: [String], variables: @autoclosure () -> [String: String]) throws -> [String] {
+    /// It also splits `-Dname=value`, which the parser would read as an option `Dname`. With `marksSecrets`, a value
+    /// from a file or a variable is followed by the parameter that makes a cluster hide it.
+    static func resolved(
+        _ arguments: [String],
+        variables: @autoclosure () -> [String: String],
+        marksSecrets: Bool = false
+    ) throws -> [String] {
         var resolved: [String] = []
         var rest = arguments[...]
         while let argument = rest.popFirst() {
@@ -28,7 +35,11 @@ enum ParameterSources {
                 resolved.append(argument)
                 continue
             }
-            for parameter in try self.parameters(text, variables) { resolved += ["-D", parameter] }
+            for parameter in try self.parameters(text, variables) {
+                resolved += ["-D", parameter]
+                guard marksSecrets, parameter != text else { continue }
+                resolved += ["-D", JobSubmission.secrecyParameter(of: String(parameter.prefix { $0 != "=" })) + "="]
+            }
         }
         return resolved
     }

@@ -4,7 +4,7 @@ import JobPlan
 extension ProgramParameters {
     /// Returns an error message for each `-D` parameter that no program reads, sorted by name.
     ///
-    /// A name that contains a dot, such as `kafka.brokers`, only causes a warning if no connector knows it.
+    /// A name that contains a dot, such as `kafka.brokers`, is accepted if a connector knows it.
     ///
     /// `files` contains the names of the programs.
     func problems(
@@ -15,8 +15,8 @@ extension ProgramParameters {
     ) -> [String] {
         guard self.isComplete else { return [] }
         let unread = given.sorted().filter { !self.names.contains($0) }
-        ConnectorDefaults.warn(ofUnknown: unread.filter { $0.contains(".") }, console)
-        return unread.filter { !$0.contains(".") }.map { name in
+        let unknown = ConnectorDefaults.problems(with: unread.filter { $0.contains(".") })
+        return unknown + unread.filter { !$0.contains(".") }.map { name in
             let place = files.count == 1 ? files[0] : "these programs"
             let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
             let list = self.names.joined(separator: ", ")

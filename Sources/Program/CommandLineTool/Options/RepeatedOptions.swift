@@ -6,10 +6,10 @@ enum RepeatedOptions {
     /// The options that are a second name for an option with a single value.
     private static let aliases = ["--workers": "--processes", "-n": "--limit"]
 
-    /// Returns a warning for each option that loses a value.
+    /// Returns an error message for each option that would lose a value.
     ///
     /// The values are omitted, because they may be secrets.
-    static func warnings(about arguments: [String], of command: any ParsableCommand.Type) -> [String] {
+    static func problems(with arguments: [String], of command: any ParsableCommand.Type) -> [String] {
         let arguments = arguments.prefix { $0 != "--" }
         var given: [String: [String]] = [:]
         for (index, argument) in arguments.enumerated() where argument.hasPrefix("-") {
@@ -28,11 +28,11 @@ enum RepeatedOptions {
             guard option.kind == "option", let name = option.names?.map(\.text).first(where: { repeated[$0] != nil })
             else { return [] }
             guard option.isRepeating == true else {
-                return ["warning: \(name) is given more than once, and only its last value is used"]
+                return ["\(name) is given more than once, with different values; keep one of them"]
             }
             guard option.valueName?.hasSuffix("=value") == true else { return [] }
             return self.repeatedKeys(repeated[name] ?? []).map {
-                "warning: \(name) \($0)=… is given more than once, and only one of its values is used"
+                "\(name) \($0)=… is given more than once, with different values; keep one of them"
             }
         }
     }

@@ -126,6 +126,16 @@ struct RequestedTransaction: Sendable {
     /// Appending to a list rewrites the whole list.
     private static let bytesLimit = 16 << 20
 
+    /// The maximum size of the rows that a transaction reads, and of the values that it returns.
+    static let readBytesLimit = 32 << 20
+
+    static var excessiveReads: Problem {
+        Problem(
+            .contentTooLarge,
+            "the transaction would read more than \(Self.readBytesLimit) bytes; split it; nothing was changed"
+        )
+    }
+
     init(_ operations: [Operation]) {
         self.operations = operations
         var seen: Set<DataKey> = []
@@ -165,7 +175,10 @@ struct RequestedTransaction: Sendable {
     /// - Throws: An error if an operation or a test fails. `course` must then be discarded.
     func carryOut(in course: inout Course) throws(Problem) -> [Reply] {
         var replies: [Reply] = []
+        var returnedBytes = 0
         for (place, operation) in self.operations.enumerated() {
+            if operation.action == .get { returnedBytes += course.value(operation.key)?.value.count ?? 0 }
+            guard returnedBytes <= Self.readBytesLimit else { throw Self.excessiveReads }
             do throws(Refusal) {
                 let itemCount = replies.count { if case .item = $0 { true } else { false } }
                 replies.append(try Self.perform(operation, &course) ?? .item(itemCount))

@@ -40,6 +40,7 @@ struct TransactionRoutes {
                     + "transaction"
             )
         }
+        try await self.checkSize(of: requested.reads)
         let member = TransactionBatch.Member(requested: requested, remembered: remembered)
         var reply: TransactionBatch.Reply?
         if requested.isReading || !self.line.isContended(member) { reply = try await self.commitAlone(member) }
@@ -48,6 +49,20 @@ struct TransactionRoutes {
             "results": .encoded(reply?.text ?? "[]"), "version": reply?.version.map { .count($0) },
         ])
         return MapRoutes.response(document.text)
+    }
+
+    /// Refuses rows that are too large together, before one reply of the store has to hold them all.
+    private func checkSize(of keys: [DataKey]) async throws {
+        let safeCount = RequestedTransaction.readBytesLimit / DataStore.valueBytesLimit
+        guard keys.count > safeCount else { return }
+        let known = await self.data.known
+        var byteCount = 0
+        for start in stride(from: 0, to: keys.count, by: safeCount) {
+            let part = Array(keys[start...].prefix(safeCount))
+            let rows = if let known { part.map { known[$0] } } else { try await self.data.rows(part) }
+            byteCount += rows.reduce(0) { $0 + ($1?.value.count ?? 0) }
+            guard byteCount <= RequestedTransaction.readBytesLimit else { throw RequestedTransaction.excessiveReads }
+        }
     }
 
     /// Commits a transaction without batching.

@@ -1,5 +1,6 @@
 internal import APIClient
 import CoreTypes
+import Credentials
 internal import Engine
 import Hummingbird
 internal import JobManagement
@@ -14,6 +15,13 @@ extension JobRoutes {
     func records(_ request: Request, _ context: ControlContext) async throws -> Response {
         let job: JobCatalog.Job = try await self.job(try Self.id(context))
         let (name, asked): (String, SampleRequest) = (JobName.text(of: job.id), try Self.sampleRequest(request))
+        // Any stage before the outputs may have fields that the job removes.
+        guard asked.isOfOutputs || context.caller.grant?.role.includes(.admin) != false else {
+            throw Problem.insufficientScope(
+                "cannot sample '\(asked.stage)' of \(name): a source or a stage needs a token with the role admin; "
+                    + "omit its name to sample the outputs"
+            )
+        }
         func response(_ sample: StageSample) throws -> Response {
             let (restarts, hasEnded): (UInt32, Bool) = (job.restarts.count, job.state.isTerminal)
             return try Response.json(

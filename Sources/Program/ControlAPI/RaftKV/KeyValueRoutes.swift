@@ -269,15 +269,13 @@ struct KeyValueRoutes {
     }
 
     static func body(of request: Request) async throws -> [UInt8] {
-        do {
-            let buffer = try await request.body.collect(upTo: KeyValueStore.valueBytesLimit)
-            return Array(buffer.readableBytesView)
-        } catch is NIOTooManyBytesError {
+        guard let body = try await request.body(upTo: KeyValueStore.valueBytesLimit) else {
             throw Problem(
                 .contentTooLarge,
                 "cannot store a value of more than \(KeyValueStore.valueBytesLimit) bytes; split it, or store a "
                     + "reference to it instead"
             )
         }
+        return body
     }
 }

@@ -14,6 +14,9 @@ package protocol DocumentChecking {
 
 /// The state machine of the Language Server Protocol, which takes bytes from an editor and returns bytes for it.
 package struct LanguageServerCore {
+    /// The maximum size of one document, which is that of a program.
+    private static let programBytesLimit = 16 << 20
+
     /// The code of a diagnostic that only reports where a check has stopped.
     package static let uncheckedCode = "not-checked"
 
@@ -134,6 +137,10 @@ package struct LanguageServerCore {
     private mutating func store(_ bytes: [UInt8], as uri: String, _ language: ProgramLanguage) throws(ProtocolError) {
         // A refused change closes the document, because formatting its old text would undo the user's edits.
         if self.documents.removeValue(forKey: uri) != nil { self.changed.insert(uri) }
+        guard bytes.count <= Self.programBytesLimit else {
+            let limit = "\(Self.programBytesLimit >> 20) MiB"
+            throw ProtocolError(.invalidParameters, "\(uri) is not checked, because a program has at most \(limit)")
+        }
         let total = self.documents.reduce(bytes.count + uri.utf8.count) {
             $0 + $1.key.utf8.count + $1.value.bytes.count
         }

@@ -108,7 +108,7 @@ package final class SQLHost: Sendable {
         if configuration.logins?.isEmpty == true {
             log("warning: no token can log in on the SQL port; name one by adding '# NAME' to its line")
         }
-        configuration.log = log
+        (configuration.log, configuration.localUsers) = (log, setup.localUsers)
         configuration.forwardCancel = {
             link.send(.cancel, CancelMessage(node: $0, processID: $1, secret: $2).encoded())
         }

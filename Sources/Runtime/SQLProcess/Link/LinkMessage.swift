@@ -1,4 +1,5 @@
 internal import FoundationEssentials
+internal import Platform
 internal import WireFormat
 
 /// A message between a node and its SQL process, which consists of fields and an opaque body.
@@ -31,6 +32,7 @@ struct SetupMessage: LinkMessage {
     let memoryBytes: Int64?
     let certificatePaths: [String]
     let hasTokens: Bool
+    let localUsers: LocalUsers?
 }
 
 struct SetupReply: LinkMessage {

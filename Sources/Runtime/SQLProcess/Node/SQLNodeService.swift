@@ -106,7 +106,8 @@ package final class SQLNodeService: NodeService {
                 port: state.port,
                 memoryBytes: settings.memoryBytes,
                 certificatePaths: settings.certificate.map { [$0.chain, $0.key] } ?? [],
-                hasTokens: state.tokens != nil
+                hasTokens: state.tokens != nil,
+                localUsers: settings.localUsers
             )
             link.send(.setup, setup.encoded(with: state.tokens ?? [])) { self.finishSetup($0, of: link) }
             state.link = link

@@ -37,6 +37,9 @@ package final class PostgresServer: Sendable {
 
         /// The users; without a list, every client is `admin`.
         package var logins: LoginList?
+
+        /// The only users of the machine who may connect, or nil if the user of a connection does not matter.
+        package var localUsers: LocalUsers?
         package var admission = QueryAdmission()
 
         /// Passes an unauthenticated cancel request to the node whose ID has these low 16 bits.
@@ -197,6 +200,10 @@ package final class PostgresServer: Sendable {
     var credentials: (LoginList?, TLSContext?) { self.state.withLock { ($0.logins, $0.tls) } }
 
     func admit(_ control: ConnectionControl, login: LoginList.Login?) throws(QueryError) {
+        if let reason = self.configuration.localUsers?.refusal(of: control.socket) {
+            self.state.withLock { $0.counters.refusedConnections += 1 }
+            throw .fatal(.invalidAuthorisation, reason)
+        }
         try self.state.withLock { state throws(QueryError) in
             // The tokens may have changed during the login.
             if let logins = state.logins, login.map(logins.contains) != true { throw Self.revoked }

@@ -59,6 +59,8 @@ struct KafkaConfiguration: Sendable {
             if let problem = Self.problem(name, value, called: called) { throw call.error(problem) }
             properties[name] = value
         }
+        let isWithheld = !defaults.lendsPassword(to: self.brokers)
+        if isWithheld { properties["sasl.password"] = nil }
         if case .map(let values) = call.options["properties"] {
             for (name, value) in values { properties[name] = Self.text(value) }
         }
@@ -66,6 +68,15 @@ struct KafkaConfiguration: Sendable {
             // The development broker has neither TLS nor authentication.
             properties = properties.filter { name, _ in !["security.", "sasl.", "ssl."].contains { name.hasPrefix($0) }
             }
+        }
+        let mechanism = properties["sasl.mechanism"] ?? properties["sasl.mechanisms"] ?? ""
+        if isWithheld, properties["sasl.password"] == nil, mechanism == "PLAIN" || mechanism.hasPrefix("SCRAM"),
+            properties["security.protocol"]?.lowercased().hasPrefix("sasl") == true
+        {
+            throw call.error(
+                "the node's password is only for the brokers in its WEIR_KAFKA_BROKERS, not for \(self.brokers); "
+                    + "add -D kafka.sasl.password@FILE"
+            )
         }
         self.properties = KafkaProperty.withoutTopicPrefixes(properties)
     }

@@ -1,3 +1,8 @@
+extension KafkaConnector {
+    /// The setting that limits the default password to the brokers in its value.
+    package static let passwordBrokersSetting = "weir.kafka-password-brokers"
+}
+
 /// The default Kafka settings, which apply if the program omits them.
 ///
 /// They come from the command line, the environment or a file.
@@ -7,6 +12,9 @@ struct KafkaDefaults: Sendable {
     let brokers: String?
     let group: String?
     let developmentBroker: String?
+
+    /// The only brokers that may receive the default password, or nil if all may.
+    let passwordBrokers: String?
 
     /// The librdkafka properties, without the prefix.
     let properties: [String: String]
@@ -25,7 +33,16 @@ struct KafkaDefaults: Sendable {
         self.group = named.removeValue(forKey: "group.id")
         self.properties = named
         self.developmentBroker = defaults[DevelopmentBroker.setting]
+        self.passwordBrokers = defaults[KafkaConnector.passwordBrokersSetting]
         self.isReadOnly = isReadOnly && self.developmentBroker == nil
+    }
+
+    /// Returns whether the default password may be sent to all of the given bootstrap brokers.
+    func lendsPassword(to brokers: String) -> Bool {
+        func addresses(_ list: String) -> Set<String> {
+            Set(list.lowercased().split { ", ".contains($0) }.map { $0.contains(":") ? String($0) : "\($0):9092" })
+        }
+        return self.passwordBrokers.map { addresses(brokers).isSubset(of: addresses($0)) } ?? true
     }
 }
 

@@ -21,7 +21,7 @@ package final class SampledStreams: Sendable {
         let jobs: [StreamJob] = self.jobs.withLock { $0 }
         var selections: [[String]] = jobs.map { $0.taps(named: request.stage) }
         // A part of a name selects stages only if no stream has a stage with exactly that name.
-        if selections.allSatisfy(\.isEmpty) {
+        if selections.allSatisfy(\.isEmpty), !request.isOfOutputs {
             selections = jobs.map { job in job.tapNames.filter { "\(job.stream.name)/\($0)".contains(request.stage) } }
         }
         let samples = zip(jobs, selections).map { job, taps in

@@ -17,6 +17,9 @@ package struct SampleRequest: Hashable, Sendable {
         (self.watcher, self.stage, self.conditions, self.text) = (watcher, stage, conditions, text)
     }
 
+    /// Whether the request selects only outputs: those of all streams, or those of the stream before the slash.
+    package var isOfOutputs: Bool { self.stage.isEmpty || self.stage.hasSuffix("/") }
+
     package func write(to writer: inout MessageWriter) {
         writer.write(self.watcher)
         for text in [self.stage, self.text] { writer.write(text) }
