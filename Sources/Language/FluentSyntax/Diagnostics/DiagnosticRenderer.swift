@@ -43,7 +43,7 @@ package struct DiagnosticRenderer {
         for (offset, scalar) in visible.enumerated() {
             // Control characters would garble the terminal. A tab is kept in both lines so that they stay aligned.
             let isTab = scalar == "\t"
-            let safe = !isTab && scalar.isControl ? "\u{FFFD}" : scalar
+            let safe = !isTab && scalar.isUnsafeInTerminal ? "\u{FFFD}" : scalar
             shown.unicodeScalars.append(safe)
             guard cut + offset < max(last, first + 1) else { continue }
             let mark: Character = isTab ? "\t" : cut + offset < first ? " " : "^"

@@ -2,6 +2,11 @@ extension Unicode.Scalar {
     /// Whether the scalar is a control character that a terminal may interpret: C0, DEL or C1.
     package var isControl: Bool { self.value < 0x20 || (0x7F...0x9F).contains(self.value) }
 
+    /// Whether the scalar is a control character, separates lines, or changes the direction of text.
+    package var isUnsafeInTerminal: Bool {
+        self.isControl || (0x2028...0x202E).contains(self.value) || (0x2066...0x2069).contains(self.value)
+    }
+
     /// The width in terminal columns: zero for combining and format characters, two for wide scripts, and otherwise
     /// one.
     ///
@@ -23,14 +28,21 @@ extension Unicode.Scalar {
 }
 
 extension String {
-    /// Returns the text with control characters escaped as in a FluentAI string, such as `\u{1b}`.
+    /// Returns the text with the characters that a terminal would act on escaped, as in `\u{1b}`.
     ///
-    /// `letter` replaces the `u`, and is `x` for a regular expression.
-    package func escapingControls(letter: String = "u") -> String {
-        guard self.unicodeScalars.contains(where: \.isControl) else { return self }
+    /// Unless `keepingLines` is true, that includes newlines and tabs, so that the text cannot forge another line.
+    package func escapingControls(keepingLines: Bool = false) -> String {
+        self.escapingScalars(letter: "u") { $0.isUnsafeInTerminal && !(keepingLines && ($0 == "\n" || $0 == "\t")) }
+    }
+
+    /// Returns the text with C0 and C1 characters escaped as in source code, in which `letter` replaces the `u`.
+    package func escapingControls(letter: String) -> String { self.escapingScalars(letter: letter) { $0.isControl } }
+
+    private func escapingScalars(letter: String, where isEscaped: (Unicode.Scalar) -> Bool) -> String {
+        guard self.unicodeScalars.contains(where: isEscaped) else { return self }
         var result = ""
         for scalar in self.unicodeScalars {
-            if scalar.isControl {
+            if isEscaped(scalar) {
                 result += "\\\(letter){\(String(scalar.value, radix: 16))}"
             } else {
                 result.unicodeScalars.append(scalar)

@@ -41,7 +41,7 @@ struct LogsCommand: JobArgumentCommand {
             guard !self.options.json else { return .done }
             for log in reply.logs {
                 if reply.logs.count > 1 { console.write("==> node \(log.node) <==") }
-                console.write(text: log.text)
+                console.write(text: PlainText.lines(log.text))
             }
             return .done
         }
@@ -63,7 +63,7 @@ struct LogsCommand: JobArgumentCommand {
                     guard !newText.isEmpty else { continue }
                     if texts.count > 1, log.node != shownNode { console.write("==> node \(log.node) <==") }
                     shownNode = log.node
-                    console.write(text: newText)
+                    console.write(text: PlainText.lines(newText))
                 }
                 console.flush()
                 if hasEnded { return .done }

@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import FluentSyntax
 
 /// A lookup that finds a record's line number and text for an error message.
 ///
@@ -85,9 +86,7 @@ package struct RecordExcerpt: Sendable {
             switch scalar {
             case "\t": text += "\\t"
             case "\r": text += "\\r"
-            case _ where scalar.value < 0x20 || (0x7F..<0xA0).contains(scalar.value):
-                text += "\\u{\(String(scalar.value, radix: 16))}"
-            default: text.unicodeScalars.append(scalar)
+            default: text += String(scalar).escapingControls()
             }
         }
         return text.hasSuffix("\\r") ? String(text.dropLast(2)) : text

@@ -40,7 +40,7 @@ struct TableCell {
     }
 
     private mutating func append(_ character: Character) {
-        guard character.unicodeScalars.contains(where: Self.needsEscape) else {
+        guard character.unicodeScalars.contains(where: \.isUnsafeInTerminal) else {
             self.bytes += character.utf8
             self.width += Self.width(of: character)
             return
@@ -56,12 +56,6 @@ struct TableCell {
             self.bytes += escape.utf8
             self.width += escape.utf8.count
         }
-    }
-
-    /// Returns whether a Unicode scalar must be escaped, because it is a terminal control character or changes the text
-    /// direction.
-    private static func needsEscape(_ scalar: Unicode.Scalar) -> Bool {
-        scalar.isControl || (0x2028...0x202E).contains(scalar.value) || (0x2066...0x2069).contains(scalar.value)
     }
 
     private static func width(of character: Character) -> Int {
