@@ -51,7 +51,11 @@ enum SocketOwner {
 
     private static func query(_ client: Endpoint, _ server: Endpoint) -> (user: UInt32, hasInode: Bool)? {
         let netlinkSocketDiagnostics: Int32 = 4
-        let descriptor = socket(AF_NETLINK, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), netlinkSocketDiagnostics)
+        let descriptor = socket(
+            AF_NETLINK,
+            Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue),
+            netlinkSocketDiagnostics
+        )
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
         let (family, ports) = (client.address.count == 4 ? AF_INET : AF_INET6, client.portBytes + server.portBytes)
@@ -71,7 +75,8 @@ enum SocketOwner {
         return (self.word(reply, at: self.userOffset), self.word(reply, at: self.inodeOffset) != 0)
     }
 
-    private static func search(_ client: Endpoint, _ server: Endpoint, isLong: Bool) -> (user: UInt32, hasInode: Bool)? {
+    private static func search(_ client: Endpoint, _ server: Endpoint, isLong: Bool) -> (user: UInt32, hasInode: Bool)?
+    {
         let descriptor = PathCalls.open(isLong ? "/proc/net/tcp6" : "/proc/net/tcp", O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }

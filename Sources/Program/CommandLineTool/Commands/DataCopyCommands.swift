@@ -117,7 +117,9 @@ struct SaveDataCommand: ToolCommand {
         let route = "/v1/snapshot" + (self.withoutCatalog ? "?catalog=false" : "")
         if let problem = DataSpace.receive(route, from: self.address, file.take) { throw problem }
         guard let count = try file.finish() else {
-            throw BackupError("cannot save the data: \(file.failure ?? "the node stopped during the transfer; try again")")
+            throw BackupError(
+                "cannot save the data: \(file.failure ?? "the node stopped during the transfer; try again")"
+            )
         }
         return count
     }

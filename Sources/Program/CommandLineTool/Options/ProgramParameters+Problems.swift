@@ -16,14 +16,16 @@ extension ProgramParameters {
         guard self.isComplete else { return [] }
         let unread = given.sorted().filter { !self.names.contains($0) }
         let unknown = ConnectorDefaults.problems(with: unread.filter { $0.contains(".") })
-        return unknown + unread.filter { !$0.contains(".") }.map { name in
-            let place = files.count == 1 ? files[0] : "these programs"
-            let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
-            let list = self.names.joined(separator: ", ")
-            let known = list.isEmpty ? "no parameters are read, so remove it" : "the available parameters are: \(list)"
-            let use = isSQL ? "$\(name)" : "(param \"\(name)\")"
-            return "cannot use -D \(name)=…: nothing in \(place) reads \(use); \(nearest)\(known)"
-        }
+        return unknown
+            + unread.filter { !$0.contains(".") }.map { name in
+                let place = files.count == 1 ? files[0] : "these programs"
+                let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
+                let list = self.names.joined(separator: ", ")
+                let known =
+                    list.isEmpty ? "no parameters are read, so remove it" : "the available parameters are: \(list)"
+                let use = isSQL ? "$\(name)" : "(param \"\(name)\")"
+                return "cannot use -D \(name)=…: nothing in \(place) reads \(use); \(nearest)\(known)"
+            }
     }
 
     /// Returns the union of this program's parameters and those of another program.

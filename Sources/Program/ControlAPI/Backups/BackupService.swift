@@ -121,7 +121,12 @@ final class BackupService: NodeService {
 
     private func start(_ status: BackupStatus) {
         self.state.withLock { $0.isCancelled = false }
-        let writer = BackupWriter(data: self.data, external: self.external, runtime: self.runtime, settings: self.settings) {
+        let writer = BackupWriter(
+            data: self.data,
+            external: self.external,
+            runtime: self.runtime,
+            settings: self.settings
+        ) {
             self.state.withLock { $0.isCancelled || $0.isStopped }
         }
         self.data.node.note("backup \(status.attempt) has started")

@@ -55,7 +55,9 @@ struct DataRoutes {
 
     private func remove(_ space: String) async throws -> Response {
         if let external = try await self.external.all().first(where: { $0.name == space }) {
-            return try .json(RemovalDocument(bytes: Int64(try await self.external.measure(external, removes: true).bytes)))
+            return try .json(
+                RemovalDocument(bytes: Int64(try await self.external.measure(external, removes: true).bytes))
+            )
         }
         let bytes = try await self.data.copy().bytes[space] ?? 0
         guard bytes > 0 else {

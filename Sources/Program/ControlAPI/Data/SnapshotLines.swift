@@ -216,9 +216,12 @@ struct SnapshotLines: Sendable {
                     (1...KeyValueStore.keyBytesLimit).contains(key.count)
                     && bytes?.count ?? .max <= KeyValueStore.valueBytesLimit
             case .eventual(let collection):
-                let isReadable = bytes.map { collection.kind == .set || ValueDocument.decode($0) { _, _ in true } == true }
+                let isReadable = bytes.map {
+                    collection.kind == .set || ValueDocument.decode($0) { _, _ in true } == true
+                }
                 isValid =
-                    key.count <= DataLimits.keyBytes && bytes?.count ?? 0 <= DataLimits.valueBytes && isReadable != false
+                    key.count <= DataLimits.keyBytes && bytes?.count ?? 0 <= DataLimits.valueBytes
+                    && isReadable != false
             }
             let row = EventualRow(key: Array(key), value: value, milliseconds: self.milliseconds)
             return isValid ? ExternalSpaces.Entry(space: space, row: row) : nil
