@@ -56,7 +56,8 @@ extension Binder {
             let hasFraction = value.type == .double && value.arguments.first?.type != .date
             let type: SQLType = hasFraction ? .decimal(precision: 21, scale: 6) : .decimal(precision: 15, scale: 0)
             return try self.converted(value, to: type, at: range)
-        case .call(let call) where call.name.key == "avg": return try self.exactMean(value, syntax, scope)
+        case .call(let call) where call.name.key == "avg" && self.context.catalog.functions["avg"] == nil:
+            return try self.exactMean(value, syntax, scope)
         case .call(let call) where self.context.catalog.functions[call.name.key] == nil:
             return try self.postgresResult(self.withUnicodeClasses(value), of: call.name.key, at: range)
         default: return value

@@ -17,6 +17,7 @@ extension Binder {
 
     func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let name = call.name.key
+        try self.refuseOverridden(call, syntax)
         if let value = try self.nestedSyntax(call, syntax, scope) { return value }
         if self.context.catalog.functions[name] == nil, let composed = call.composedAggregate(syntax) {
             return try self.expression(composed, scope)

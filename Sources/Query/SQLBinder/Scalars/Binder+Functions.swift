@@ -52,10 +52,6 @@ package struct UserFunction: Sendable {
 extension Binder {
     func createFunction(_ creation: CreationSyntax, _ syntax: FunctionSyntax) throws(QueryError) -> BoundStatement {
         let name = creation.name
-        guard !ReservedFunctions.names.contains(name.key) else {
-            let message = "\(name.text) is a built-in function"
-            throw QueryError("duplicate-name", message, help: "choose another name", at: name.range)
-        }
         guard creation.replaces || self.context.catalog.functions[name.key] == nil else {
             let message = "the function '\(name.text)' already exists"
             throw QueryError("duplicate-name", message, help: "use CREATE OR REPLACE FUNCTION", at: name.range)
@@ -70,6 +66,13 @@ extension Binder {
             _ = try self.expanded(definition, columns, at: syntax.bodyRange)
         }
         return .createFunction(definition, bodyRange: syntax.bodyRange)
+    }
+
+    /// Throws if an operator or a form such as `EXTRACT` stands for a built-in function that the program overrides.
+    func refuseOverridden(_ call: CallSyntax, _ syntax: ExpressionSyntax) throws(QueryError) {
+        guard Self.isSpecialForm(call, syntax), self.context.catalog.functions[call.name.key] != nil else { return }
+        let message = "this expression needs the built-in function \(call.name.key), which the program overrides"
+        throw QueryError("duplicate-name", message, help: "give your function another name", at: syntax.range)
     }
 
     func dropFunction(_ name: Name, isOptional: Bool) throws(QueryError) -> BoundStatement {
