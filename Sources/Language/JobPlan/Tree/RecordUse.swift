@@ -22,6 +22,14 @@ private struct RecordUseFinder {
     private(set) var readsFields = false
     private(set) var readsElements = false
 
+    /// The least depth at which the uses of each parameter were analysed, so that recursion is followed only once.
+    private var depths: [Parameter: Int] = [:]
+
+    private struct Parameter: Hashable {
+        let function: SourceRange
+        let variable: Variable
+    }
+
     /// The maximum call depth that the analysis follows.
     private static let depthLimit = 8
 
@@ -108,6 +116,9 @@ private struct RecordUseFinder {
 
     private mutating func follow(_ lambda: Lambda, _ argument: Int, _ globals: [String: Constant], _ depth: Int) {
         guard argument < lambda.parameters.count else { return }
+        let parameter = Parameter(function: lambda.range, variable: lambda.parameters[argument])
+        guard depth < self.depths[parameter] ?? .max else { return }
+        self.depths[parameter] = depth
         self.visit(lambda.body, of: [lambda.parameters[argument]], globals: globals, depth: depth + 1)
     }
 }
