@@ -52,6 +52,7 @@ struct TestConnectors: ListingResolver {
             let names = traits.resource == .other ? [self.name(of: call)] : call.texts.map(TestFolder.name)
             for name in names { self.records.noteSource(name, isStreamed: true) }
             if traits.resource == .files, call.boolean("header") == true { self.inputs.noteHeader(of: names) }
+            if ["text", "bytes", "raw"].contains(call.text("format")) { self.inputs.noteVerbatim(names) }
             var topic = TestTopic(names: names, records: self.records)
             topic.scan.isText = call.text("format") == "text"
             return try MessageRecords(self.topicCall(call), self).adapted(topic)

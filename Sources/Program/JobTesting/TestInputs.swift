@@ -7,6 +7,9 @@ final class TestInputs: Sendable {
     private let lists: [String: [RecordList]]
     private let headed = Mutex<Set<String>>([])
 
+    /// The sources whose messages are text or bytes, for which a blank line is a record.
+    private let verbatim = Mutex<Set<String>>([])
+
     /// The files from which the test takes records.
     let paths: Set<String>
 
@@ -32,11 +35,15 @@ final class TestInputs: Sendable {
     /// Notes that the first row of each of these sources is the header of a followed CSV file.
     func noteHeader(of names: [String]) { self.headed.withLock { $0.formUnion(names) } }
 
+    func noteVerbatim(_ names: [String]) { self.verbatim.withLock { $0.formUnion(names) } }
+
     /// Returns the messages of a step, whose default time is `now`.
     func messages(of list: RecordList, now: Int64) -> [TestMessage] {
         let hasHeader = self.headed.withLock { $0.contains(list.name) }
         let header = hasHeader ? self.rows(of: list.name).first : nil
-        return list.rows.filter { $0 != header }.compactMap { row in
+        let isJSON = list.rows.contains { $0.first == UInt8(ascii: "{") }
+        let skipsBlanks = isJSON && !self.verbatim.withLock { $0.contains(list.name) }
+        return list.rows.filter { $0 != header && !(skipsBlanks && RecordList.isBlank($0)) }.compactMap { row in
             let plain = TestMessage(value: (header.map { $0 + [0x0A] } ?? []) + row)
             guard var message = list.hasMessages ? try? TestMessage(parsing: row) : plain else { return nil }
             message.time = message.time ?? now

@@ -61,4 +61,6 @@ package struct RecordList: Sendable {
 
     /// The bytes of the test file that hold the rows, which start after the line of the step.
     package var rowBytes = 0..<0
+
+    package static func isBlank(_ row: [UInt8]) -> Bool { row.allSatisfy { $0 == 0x20 || $0 == 0x09 } }
 }

@@ -94,7 +94,8 @@ struct TestFileRun {
                 do { rows = RecordList.rows(of: try Self.read(file, limit: Self.recordsBytesLimit)) } catch {
                     throw TestFileError(error.message, at: step.range)
                 }
-                for (line, row) in rows.enumerated() where list.hasMessages {
+                for (line, row) in rows.enumerated()
+                where list.hasMessages && !(step.input != nil && RecordList.isBlank(row)) {
                     do { _ = try TestMessage(parsing: row, isExpected: step.input == nil) } catch {
                         throw TestFileError(
                             "\(file):\(line + 1): \(error.message)",
