@@ -57,9 +57,9 @@ extension Machine where Host: ~Copyable {
     }
 
     private func constant(_ value: Value, within bytesLeft: inout Int) -> Constant? {
-        var left = bytesLeft
+        var (left, ledger) = (bytesLeft, self.makeLedger())
         guard value.isTransferable(within: &left, depth: 0),
-            let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0)
+            let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0, &ledger)
         else { return nil }
         // Code does not count towards the size limit, because every node already has the source.
         if !value.isFunction || value.count > 0 { bytesLeft = left }

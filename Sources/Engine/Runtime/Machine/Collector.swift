@@ -5,14 +5,8 @@
 /// are copied, so deep nesting does not use the stack.
 @safe
 struct Collector: ~Copyable {
-    /// The identity of a string or collection in the old arena.
-    private struct Identity: Hashable {
-        let bits: UInt64
-        let meta: UInt64
-    }
-
     private var target: Arena
-    private var copies: [Identity: Value] = [:]
+    private var copies: CopyTable = CopyTable()
     private var waiting: [Elements] = []
 
     init(for arena: borrowing Arena) {
@@ -25,13 +19,13 @@ struct Collector: ~Copyable {
     mutating func move(_ value: inout Value, from source: borrowing Arena) -> Bool {
         let isBuilder = value.rawTag == Value.builderTag
         guard isBuilder || value.holdsAddress, value.bits != 0, source.isCollected(value.bits) else { return true }
-        let identity = Identity(bits: value.bits, meta: value.meta)
-        if let copy = self.copies[identity] {
+        let slot = self.copies.slot(of: value)
+        if let copy = self.copies[slot] {
             value = copy
             return true
         }
         guard let copy = isBuilder ? self.copyBuilder(value) : self.copy(value) else { return false }
-        self.copies[identity] = copy
+        self.copies.add(copy, of: value, at: slot)
         value = copy
         return true
     }
@@ -57,7 +51,11 @@ struct Collector: ~Copyable {
         case .string, .symbol, .keyword, .longInteger: return self.target.makeText(value.tag, copying: value.text)
         case .list, .set, .map:
             guard let copy = self.target.copy(collection: value) else { return nil }
-            if copy.count > 0 { self.waiting.append(copy.parts) }
+            let parts = copy.parts
+            let isLeaf = (0..<parts.count).allSatisfy {
+                !parts[$0].holdsAddress && parts[$0].rawTag != Value.builderTag
+            }
+            if !isLeaf { self.waiting.append(parts) }
             return copy
         default: return self.copyClosure(value)
         }
@@ -85,6 +83,41 @@ struct Collector: ~Copyable {
         copy.elements.copy(list.elements)
         if copy.count > 0 { self.waiting.append(copy.elements) }
         return copy
+    }
+}
+
+/// A hash table from the values of the old arena to their copies.
+///
+/// It takes less memory than a dictionary, and a cheap hash suffices because programs do not choose addresses.
+private struct CopyTable {
+    private var entries: [(original: Value, copy: Value)] = []
+
+    /// For each slot, zero or the position after its entry.
+    private var slots = [UInt32](repeating: 0, count: 64)
+
+    subscript(slot: Int) -> Value? { self.slots[slot] == 0 ? nil : self.entries[Int(self.slots[slot]) - 1].copy }
+
+    /// Returns the slot that has the value, or the free slot in which it belongs.
+    func slot(of value: Value) -> Int {
+        let mask = self.slots.count - 1
+        let hash: UInt64 = (value.bits ^ (value.meta &* 0xC2B2_AE3D_27D4_EB4F)) &* 0x9E37_79B9_7F4A_7C15
+        var slot = Int(truncatingIfNeeded: hash >> UInt64(mask.leadingZeroBitCount))
+        while self.slots[slot] != 0 {
+            let original = self.entries[Int(self.slots[slot]) - 1].original
+            if original.bits == value.bits, original.meta == value.meta { break }
+            slot = (slot + 1) & mask
+        }
+        return slot
+    }
+
+    mutating func add(_ copy: Value, of original: Value, at slot: Int) {
+        self.entries.append((original, copy))
+        self.slots[slot] = UInt32(self.entries.count)
+        guard 2 * self.entries.count > self.slots.count else { return }
+        self.slots = [UInt32](repeating: 0, count: 2 * self.slots.count)
+        for index in self.entries.indices {
+            self.slots[self.slot(of: self.entries[index].original)] = UInt32(index + 1)
+        }
     }
 }
 

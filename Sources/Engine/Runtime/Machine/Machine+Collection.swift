@@ -45,11 +45,13 @@ extension Machine where Host: ~Copyable {
         let usedBytes = self.workspace.arena.usedBytes
         let movedBytes = usedBytes - arena.pinnedBytes
         self.workspace.arena.replace(arena, isSpoiled: self.workspace.limits.isStressed)
-        // Set the threshold so that the next collection runs before the memory limit is reached.
+        // The next collection runs before the memory limit is reached, unless it would copy four times as much as it
+        // could free. Otherwise a value that keeps growing would be copied at ever shorter intervals.
         let limitBytes = self.workspace.limits.memoryBytes
         self.collectionThreshold = Swift.max(
             self.firstThreshold,
-            Swift.min(usedBytes * 2, (usedBytes + limitBytes) / 2)
+            Swift.min(usedBytes * 2, (usedBytes + limitBytes) / 2),
+            usedBytes + movedBytes / 4
         )
         guard self.workspace.limits.isStressed else { return }
         // If there is a lot of live data, collecting at every opportunity would be too slow.

@@ -10,16 +10,27 @@ extension Machine where Host: ~Copyable {
     /// Throws if the value contains something that cannot be serialised: a stream, a job or a function that captured
     /// itself.
     package func export(_ value: Value, at range: SourceRange) throws(EvaluationError) -> Constant {
-        let constant = try self.constant(value, at: range, depth: 0)
+        var ledger = self.makeLedger()
+        let constant = try self.constant(value, at: range, depth: 0, &ledger)
         guard case .function(let closure) = constant else { return constant }
-        let globals = self.globals(reachedFrom: closure, at: range)
+        let globals = self.globals(reachedFrom: closure, at: range, &ledger)
+        try ledger.charge(0, at: range)
         return .function(Closure(lambda: closure.lambda, captured: closure.captured, globals: globals))
+    }
+
+    func makeLedger() -> ExportLedger {
+        let limitBytes = Swift.max(self.workspace.limits.memoryBytes, MachineLimits().memoryBytes)
+        return ExportLedger(limitBytes: limitBytes, for: "submit-job")
     }
 
     /// Returns the globals that a function refers to, directly or indirectly.
     ///
     /// These are usually a small subset of a large program's globals.
-    private func globals(reachedFrom closure: Closure, at range: SourceRange) -> [String: Constant] {
+    private func globals(
+        reachedFrom closure: Closure,
+        at range: SourceRange,
+        _ ledger: inout ExportLedger
+    ) -> [String: Constant] {
         var globals: [String: Constant] = [:]
         var seen: Set<String> = []
         var waiting = closure.reachableGlobalNames
@@ -27,14 +38,34 @@ extension Machine where Host: ~Copyable {
             guard seen.insert(name).inserted, let global = self.global(name) else { continue }
             // Skip globals that cannot be serialised. A lambda that uses such a global fails with an undefined-name
             // error.
-            guard let exported = try? self.constant(global, at: range, depth: 0) else { continue }
+            guard let exported = try? self.constant(global, at: range, depth: 0, &ledger) else { continue }
             globals[name] = exported
             waiting += exported.closures.flatMap(\.reachableGlobalNames)
         }
         return globals
     }
 
-    func constant(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Constant {
+    func constant(
+        _ value: Value,
+        at range: SourceRange,
+        depth: Int,
+        _ ledger: inout ExportLedger
+    ) throws(EvaluationError) -> Constant {
+        guard value.holdsAddress else { return try self.converted(value, at: range, depth: depth, &ledger) }
+        if let known = try ledger.reuse(value, depth: depth, at: range) { return known }
+        let start = ledger.byteCount
+        try ledger.charge(ownBytesOf: value, at: range)
+        let constant = try self.converted(value, at: range, depth: depth, &ledger)
+        ledger.keep(constant, of: value, depth: depth, since: start)
+        return constant
+    }
+
+    private func converted(
+        _ value: Value,
+        at range: SourceRange,
+        depth: Int,
+        _ ledger: inout ExportLedger
+    ) throws(EvaluationError) -> Constant {
         guard depth <= ValueWalk.depthLimit else {
             throw EvaluationError(
                 .invalidArgument(operation: "submit-job", reason: "a value is nested too deeply"),
@@ -50,9 +81,9 @@ extension Machine where Host: ~Copyable {
         case .string: return .string(value.text.array)
         case .symbol: return .symbol(value.text.string)
         case .keyword: return .keyword(value.text.string)
-        case .list: return .list(try self.constants(value.elements, at: range, depth: depth))
-        case .set: return .set(try self.constants(value.elements, at: range, depth: depth))
-        case .map: return .map(try self.entries(value.pairs, at: range, depth: depth))
+        case .list: return .list(try self.constants(value.elements, at: range, depth: depth, &ledger))
+        case .set: return .set(try self.constants(value.elements, at: range, depth: depth, &ledger))
+        case .map: return .map(try self.entries(value.pairs, at: range, depth: depth, &ledger))
         case .regex: return .regex(value.regexPattern.string)
         case .builtin:
             guard let builtin = Builtin(rawValue: UInt16(truncatingIfNeeded: value.bits)) else { break }
@@ -60,8 +91,8 @@ extension Machine where Host: ~Copyable {
         case .function where value.isNameReference:
             let found: Value
             do throws(Code) { found = try self.resolved(value) } catch { throw EvaluationError(error, at: range) }
-            return try self.constant(found, at: range, depth: depth + 1)
-        case .function: return .function(try self.closure(value, at: range, depth: depth))
+            return try self.constant(found, at: range, depth: depth + 1, &ledger)
+        case .function: return .function(try self.closure(value, at: range, depth: depth, &ledger))
         case .handle:
             if let constant = self.host.constant(ofHandle: Int(value.bits)) { return constant }
         case .stream:
@@ -78,11 +109,12 @@ extension Machine where Host: ~Copyable {
     private func constants(
         _ elements: Elements,
         at range: SourceRange,
-        depth: Int
+        depth: Int,
+        _ ledger: inout ExportLedger
     ) throws(EvaluationError) -> [Constant] {
         var constants: [Constant] = []
         for index in 0..<elements.count {
-            constants.append(try self.constant(elements[index], at: range, depth: depth + 1))
+            constants.append(try self.constant(elements[index], at: range, depth: depth + 1, &ledger))
         }
         return constants
     }
@@ -90,16 +122,22 @@ extension Machine where Host: ~Copyable {
     private func entries(
         _ pairs: Elements,
         at range: SourceRange,
-        depth: Int
+        depth: Int,
+        _ ledger: inout ExportLedger
     ) throws(EvaluationError) -> [ConstantEntry] {
-        let constants = try self.constants(pairs, at: range, depth: depth)
+        let constants = try self.constants(pairs, at: range, depth: depth, &ledger)
         return stride(from: 0, to: constants.count, by: 2).map { ConstantEntry(constants[$0], constants[$0 + 1]) }
     }
 
     /// Exports a closure without its globals.
     ///
     /// The globals are added only to the outermost closure, and nested closures look them up there.
-    private func closure(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Closure {
+    private func closure(
+        _ value: Value,
+        at range: SourceRange,
+        depth: Int,
+        _ ledger: inout ExportLedger
+    ) throws(EvaluationError) -> Closure {
         let function = self.program.functions[value.closureFunction]
         guard let lambda = function.lambda else {
             throw EvaluationError(
@@ -111,7 +149,7 @@ extension Machine where Host: ~Copyable {
         var captured: [Constant] = []
         for (index, isHeld) in function.capturedInObject.enumerated() {
             if isHeld {
-                captured.append(try self.constant(value.closureCaptures[held], at: range, depth: depth + 1))
+                captured.append(try self.constant(value.closureCaptures[held], at: range, depth: depth + 1, &ledger))
                 held += 1
             } else if let known = function.capturedConstants[index] {
                 captured.append(known)

@@ -40,6 +40,10 @@ final class ProgramHandles {
         value.tag == .handle && self.handles.indices.contains(Int(value.bits)) ? self.handles[Int(value.bits)] : nil
     }
 
+    /// The limits on the size and the nesting of the arguments of one source or sink.
+    private static let argumentBytesLimit = 32 << 20
+    private static let argumentDepthLimit = 128
+
     func makeConnector(
         _ call: ConnectorEvaluation,
         at range: SourceRange
@@ -48,12 +52,18 @@ final class ProgramHandles {
             guard case .data(let reference, _) = self.handles[Int(number)] else { return Value(.handle, bits: number) }
             return self.dataHandles[reference] ?? .nil
         }
+        var ledger = ExportLedger(limitBytes: Self.argumentBytesLimit, for: call.name)
         var arguments: [Constant] = []
-        for value in call.arguments { arguments.append(try self.constant(of: value, in: call.name, at: range)) }
+        for value in call.arguments {
+            arguments.append(try self.constant(of: value, in: call.name, at: range, depth: 0, &ledger))
+        }
         var options: [ConnectorOption] = []
         for option in call.options {
             options.append(
-                ConnectorOption(name: option.name, value: try self.constant(of: option.value, in: call.name, at: range))
+                ConnectorOption(
+                    name: option.name,
+                    value: try self.constant(of: option.value, in: call.name, at: range, depth: 0, &ledger)
+                )
             )
         }
         let constructed = ConnectorCall(name: call.name, arguments: arguments, options: options, range: range)
@@ -71,7 +81,17 @@ final class ProgramHandles {
         return reference
     }
 
-    private func constant(of value: Value, in name: String, at range: SourceRange) throws(EvaluationError) -> Constant {
+    private func constant(
+        of value: Value,
+        in name: String,
+        at range: SourceRange,
+        depth: Int,
+        _ ledger: inout ExportLedger
+    ) throws(EvaluationError) -> Constant {
+        guard depth <= Self.argumentDepthLimit else {
+            throw EvaluationError(.invalidArgument(operation: name, reason: "a value is nested too deeply"), at: range)
+        }
+        try ledger.charge(ownBytesOf: value, at: range)
         switch value.tag {
         case .nil: return .nil
         case .boolean: return .boolean(value.bits != 0)
@@ -84,14 +104,22 @@ final class ProgramHandles {
         case .list:
             var elements: [Constant] = []
             for index in 0..<value.count {
-                elements.append(try self.constant(of: value.elements[index], in: name, at: range))
+                elements.append(
+                    try self.constant(of: value.elements[index], in: name, at: range, depth: depth + 1, &ledger)
+                )
             }
             return .list(elements)
         case .map:
             var entries: [ConstantEntry] = []
             for index in 0..<value.count {
-                let key = try self.constant(of: value.pairs[2 * index], in: name, at: range)
-                let element = try self.constant(of: value.pairs[2 * index + 1], in: name, at: range)
+                let key = try self.constant(of: value.pairs[2 * index], in: name, at: range, depth: depth + 1, &ledger)
+                let element = try self.constant(
+                    of: value.pairs[2 * index + 1],
+                    in: name,
+                    at: range,
+                    depth: depth + 1,
+                    &ledger
+                )
                 entries.append(ConstantEntry(key, element))
             }
             return .map(entries)
