@@ -79,13 +79,13 @@ import Testing
     }
 
     @Test(arguments: [
-        ("sum", "job totals: the combiner sum is known to be correct"),
-        ("max", "job totals: the combiner max is known to be correct"),
-        ("first", "job totals: the combiner first keeps only the value that arrives first"),
-        ("", "job totals has no combiner"),
+        ("sum", "sum", "job totals: the combiner sum is known to be correct"),
+        ("max", "max", "job totals: the combiner max is known to be correct"),
+        ("first", "first", "job totals: the combiner first keeps only the value that arrives first"),
+        ("", "sum", "job totals has no combiner"),
     ])
-    func `builtin combiners need no testing`(combiner: String, note: String) throws {
-        let path = try self.write(combiner)
+    func `builtin combiners need no testing`(combiner: String, aggregate: String, note: String) throws {
+        let path = try self.write(combiner, reduce: "(emit k (\(aggregate) vs))")
 
         let call = Invocation("check", "--combiner", "-D", "input=in", path)
 

@@ -63,11 +63,11 @@ import Testing
     @Test(arguments: [
         "(distributed-files \"a\" :format 'json)", "(union (kafka-topic \"a\" :brokers \"b:1\") (generate))", "files",
     ])
-    func `a stream whose records have no event times needs :time`(source: String) throws {
+    func `a stream that uses event times needs :time if its records have none`(source: String) throws {
         let folder = try TemporaryFolder()
         let text = """
             (define files (distributed-files "b" :format 'json))
-            (define-stream-processor copies :source \(source) TIME :sink (stdout))
+            (define-stream-processor copies :source \(source) TIME :sink (stdout) (deduplicate :id :within "1 h"))
 
             """
         let without = try folder.write(text.replacing("TIME", with: ""), to: "without.fl")

@@ -127,7 +127,7 @@ class Counters(Jobs):
 
     def test_the_simulation_reports_a_counter_that_differs(self):
         reduce = "(lambda (key values) (increment-counter :partial-sums (count values)) (emit key (sum values)))"
-        text = self.program(f":map {BY_REMAINDER} :combiner sum :reduce {reduce}")
+        text = self.program(f":map {BY_REMAINDER} :combiner (lambda (values) (reduce + values)) :reduce {reduce}")
 
         done = self.run_program(text, "--seed", "1", "--runs", "3", command="sim")
 

@@ -223,23 +223,27 @@ class Extremes(Formats):
     def prices(self, *values):
         self.write("in.json", "".join(json.dumps({"k": "a", "price": value}) + "\n" for value in values))
 
-    def test_max_over_numeric_strings_names_the_field(self):
+    def assert_fails(self, done, operation):
+        self.assertNotEqual(done.returncode, 0)
+        self.assertRegex(done.stderr_text, f"{operation} compares strings that spell numbers.*parse-float")
+        self.assertEqual(done.lines, [])
+
+    def test_max_over_numeric_strings_fails(self):
         self.prices("24.5", "120", "9.5")
         for rest in (MAX, ":combiner max " + MAX, ":reduce (lambda (key values) (emit key (apply max (sort values))))"):
-            done = self.weir(job(self.SOURCE, "(get row :k) (get row :price)", rest))
-            self.expect(done, ["a\t9.5"], "'price'", "parse-float")
+            self.assert_fails(self.weir(job(self.SOURCE, "(get row :k) (get row :price)", rest)), "max")
 
-    def test_worker_processes_warn_once(self):
-        self.write("in.json", "".join(f'{{"k": {key}, "price": "5"}}\n' for key in range(20)))
-        done = self.weir(job(self.SOURCE, "(get row :k) (get row :price)", MAX), "--processes", "2")
-        self.expect(done, [f"{key}\t5" for key in range(20)], "'price'")
+    def test_the_strings_of_different_worker_processes_are_compared(self):
+        for number, price in enumerate(["9", "10"]):
+            self.write(f"prices/{number}.json", json.dumps({"price": price}) + "\n")
+        source = self.SOURCE.replace("in.json", "prices/*.json")
+        self.assert_fails(self.weir(job(source, "1 (get row :price)", MAX), "--processes", "2"), "max")
 
-    def test_min_in_a_window_names_the_field(self):
+    def test_min_in_a_window_fails(self):
         self.prices("24.5", "120")
-        done = self.weir(stream(self.SOURCE, "(min :price)"))
-        self.expect(done, done.lines, "min compares", "'price'")
+        self.assert_fails(self.weir(stream(self.SOURCE, "(min :price)")), "min")
 
-    def test_dates_and_padded_numbers_cause_no_warning(self):
+    def test_dates_and_padded_numbers_are_compared(self):
         for values in (["2024-03-01", "2024-11-02"], ["007", "012"]):
             self.prices(*values)
             self.expect(self.weir(job(self.SOURCE, "(get row :k) (get row :price)", MAX)), [f"a\t{values[1]}"])

@@ -50,7 +50,6 @@ class Values(harness.WithDirectory):
                 ("(let [[word count] (first xs)] [word count])", '["a" 2]'),
                 ("(let [[a b] (first xs)] [a b])", '["a" 2]'),
                 ("(for ([key name] (reverse xs)) [name key])", '[[2 "a"]]'),
-                ("(let ((b 5)) (let [[a b] (first xs)] [a first]))", '[5 [["a" 2]]]'),
                 ("(let [[a b] [xs 1]] [a b])", '[[["a" 2]] 1]'),
             ],
             '(define xs [["a" 2]])',
@@ -140,15 +139,15 @@ class Values(harness.WithDirectory):
             ]
         )
 
-    def test_a_program_can_bind_the_new_names(self):
+    def test_a_program_can_bind_the_names_of_builtins(self):
         done = self.run_program("""(define (import x) (println x)) (define second 1000) (define (fnil) 1)
             (let [frequencies 2 add-time inc] (println second (fnil) (add-time frequencies))) (import "x")""")
         self.assertEqual((done.stdout, done.stderr), ("1000 1 3\nx\n", ""))
 
-    def test_the_new_names_remain_names_of_messages(self):
+    def test_a_builtin_in_a_message_is_called_if_its_arguments_fit(self):
         lines = self.printed("""(define-distributed-actor a :placement 'singleton (receive (m (println m))))
-            (! (actor a) (import "x")) (! (actor a) (second [1 2])) (! (actor a) (fnil 1 2))""")
-        self.assertEqual(lines, ['[import "x"]', "[second [1 2]]", "[fnil 1 2]"])
+            (! (actor a) (import "x")) (! (actor a) (second [1 2])) (! (actor a) (second 1 2))""")
+        self.assertEqual(lines, ['[import "x"]', "2", "[second 1 2]"])
 
 
 class Imports(harness.WithDirectory):

@@ -189,10 +189,10 @@ class Lifecycle(harness.WithDirectory):
         done = self.run_program('(define-service web :port 0 :endpoints [(GET "/:a" (lambda (_) 1)) (GET "/:b" (lambda (_) 2))])')
         self.assertIn("matches the same requests as GET /:a", done.stderr)
 
-    def test_the_new_names_are_not_reserved(self):
+    def test_the_names_of_services_are_not_reserved(self):
         done = self.run_program("""
             (define (define-service x) x) (define events 1) (define (GET body) body)
-            (define-distributed-actor echo :placement 'singleton (receive ((relay reply-to) (! reply-to (response 1 2)))))
+            (define-distributed-actor echo :placement 'singleton (receive ((relay reply-to) (! reply-to (answer 1 2)))))
             (println (define-service 5) events (GET 2) (await (? (actor echo) (relay))))""")
-        self.assertEqual(done.stdout, "5 1 2 [response 1 2]\n")
+        self.assertEqual(done.stdout, "5 1 2 [answer 1 2]\n")
         self.assertNotIn("warning", done.stderr)

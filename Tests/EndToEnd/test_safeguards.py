@@ -147,9 +147,10 @@ SAFEGUARDS = {
         "a batch query cannot write to a map",
         Case(SQL_TOTALS, edit=("sum", "max")), resumes=False),
     "misspelt_field": Safeguard("(?is)netAmount.*did you mean \\W?net_amount", *batch_and_stream(
-        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))")), Case(sql("FROM sales", "netAmount INT"))), needs_records=True),
+        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"))),
+        needs_records=True),
     "misspelt_field_of_second_source": Safeguard("(?s)raeson.*did you mean \\W?reason", *batch_and_stream(
-        Case(lisp("(union sales reasons)", BOTH + "(flow reasons refunds (map (lambda (refund) [(get refund :raeson)])))")),
+        Case(lisp("(union sales reasons)", BOTH + "(flow reasons refunds (map (lambda (refund) [(get refund :raeson)])))"), fails=True),
         Case(sql("SELECT shop FROM sales UNION ALL SELECT raeson FROM refunds"))), needs_records=True),
     "misspelt_time": Safeguard(r"no record so far has the field soldat; did you mean sold_at\?(?!.*skip)", *stream_only(
         NO_TIME,
@@ -161,7 +162,7 @@ SAFEGUARDS = {
         Case(SQL_WINDOW.replace("sold_at", "soldat").replace("@sales@", "@sales@, on_error = 'skip'"))), needs_records=True),
     "join_of_text_and_numbers": Safeguard("compares numbers on the left with text on the right", *batch_and_stream(
         Case(lisp("(join (marked :id) (refunds :sale))", BOTH + "(flow marked sales (map (lambda (sale) (assoc sale :seen true))))")),
-        Case(sql("SELECT shop FROM sales JOIN refunds ON id = sale"), "cannot compare", fails=True)), needs_records=True),
+        Case(sql("SELECT shop FROM sales JOIN refunds ON id = sale"), "cannot compare")), fails=True, needs_records=True),
     "csv_column_order": Safeguard(r"(?m)^1,2,\d+\n3,4,\d+$", *batch_and_stream(
         Case(lisp("pairs", "(source pairs @pairs@)").replace("'json", "'csv")),
         Case("CREATE TABLE t (x INT, y INT, sold_at BIGINT) WITH (@pairs@); COPY (FROM t) TO '@out@' (FORMAT csv)")), observe=written),
@@ -323,7 +324,7 @@ class Safeguards(harness.WithCluster):
         text = """(define-stream-processor job :time :sold_at
             :source (union :a (distributed-files "sales.jsonl") :b (distributed-files "refunds.jsonl"))
             (join (:a [:sold_at :id]) (:b [:sold_at :sale]) :to "1 s"))"""
-        self.assertRegex(self.errors(text, *PROCESSES), "key 2 of .* compares numbers on the left with text")
+        self.assertRegex(self.run_locally(text, *PROCESSES).stderr, "key 2 of .* compares numbers on the left with text")
 
     def test_a_join_of_equal_types_gets_no_warning(self):
         self.assertNotIn("warning", self.errors(lisp('(join (sales :sold_at) (refunds :sold_at) :to "1 s")', BOTH), *PROCESSES))

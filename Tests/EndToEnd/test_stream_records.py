@@ -175,27 +175,23 @@ class NilKeys(WithEvents):
         done = self.run_program(f"""(define-stream-processor once :source {source} :time :ts
             (deduplicate {key} :within "1 h" {option}) (map :n))""", *options)
         self.assertEqual(done.returncode, 0, done.stderr)
-        return sorted(map(int, done.stdout.split())), done.stderr
+        return sorted(map(int, done.stdout.split()))
 
-    def test_nil_keys_are_counted_and_reported(self):
+    def test_a_nil_key_is_no_duplicate(self):
         for key, options in [(":id", []), ("[:ts :id]", ["--parallelism", "2", "--processes", "2"])]:
-            passed, errors = self.deduplicated(key, "", *options)
-            self.assertEqual(passed, [1, 2, 6])
-            self.assertIn("3 records had nil in the key of the deduplicate on line 2", errors)
+            self.assertEqual(self.deduplicated(key, "", *options), [1, 2, 4, 5, 6])
 
-    def test_each_suggested_option_works_and_ends_the_warning(self):
-        for policy, expected in [("pass", [1, 2, 4, 5, 6]), ("drop", [1, 6]), ("match", [1, 2, 6])]:
-            passed, errors = self.deduplicated(":id", f":nil-key '{policy}")
-            self.assertEqual((passed, "had nil" in errors), (expected, False), policy)
+    def test_an_option_drops_or_matches_nil_keys(self):
+        for policy, expected in [("drop", [1, 6]), ("match", [1, 2, 6])]:
+            self.assertEqual(self.deduplicated(":id", f":nil-key '{policy}"), expected, policy)
 
-    def test_a_join_reports_nil_keys_or_leaves_them_unmatched(self):
+    def test_a_nil_key_matches_nothing_in_a_join(self):
         left = self.events([{"id": 1, "l": 1, "ts": START}, {"l": 2, "ts": START}], "left")
         right = self.events([{"id": 1, "r": 3, "ts": START}, {"r": 4, "ts": START}], "right")
-        for option, expected in [("", ["1-3", "2-4"]), (":nil-key 'drop", ["1-3"]), (":nil-key 'pass", ["0-4", "1-3", "2-0"])]:
+        for option, expected in [("", ["1-3"]), (":nil-key 'match", ["1-3", "2-4"]), (":nil-key 'pass", ["0-4", "1-3", "2-0"])]:
             done = self.run_program(f"""(define-stream-processor pairs :source (union :left {left} :right {right}) :time :ts
                 (join (:left :id) (:right :id) :to "1 h" {option}) (map (lambda (pair) (str (get pair :l 0) "-" (get pair :r 0)))))""")
             self.assertEqual(sorted(done.stdout.split()), expected, done.stderr)
-            self.assertEqual("2 records had nil in the key of the join" in done.stderr, not option)
 
 
 class ChangedDefinitions(WithEvents):
@@ -234,19 +230,19 @@ class ChangedDefinitions(WithEvents):
 class Why(WithEvents):
     WINDOW = '(window (tumbling-window "1 min") (group-by :product (aggregate :n (count))))'
 
-    def why(self, clauses, name="", scale=1):
-        source = self.events(({"product": "P1", "ts": START // scale + n} for n in range(50)), options=":follow true")
+    def why(self, clauses, name=""):
+        source = self.events(({"product": "P1", "ts": START + n} for n in range(50)), options=":follow true")
         self.printed(f"(define-stream-processor sales :source {source} :time :ts\n{clauses})", *self.resumable(name))
         return subprocess.check_output([harness.WEIR, "why", self.resumable(name)[1]], cwd=self.directory, text=True)
 
     def test_it_names_the_filter_that_drops_everything_and_the_missing_field(self):
-        text = self.why(f'(filter :product)\n(filter (lambda (sale) (= (get sale :prodcut) "P1")))\n(filter :ts) {self.WINDOW}')
+        text = self.why(f'(filter :product)\n(filter (lambda (sale) (= (get sale :article) "P1")))\n(filter :ts) {self.WINDOW}')
         self.assertIn("the filter on line 3 dropped all 50 records", text)
-        self.assertIn("no record has the field prodcut (line 3); the first record has product, ts", text)
+        self.assertIn("no record has the field article (line 3); the first record has product, ts", text)
 
     def test_it_names_a_missing_field_at_the_start_of_a_path(self):
-        text = self.why(f"(filter (lambda (sale) (get-in sale [:prodcut :id]))) {self.WINDOW}")
-        self.assertIn("no record has the field prodcut (line 2)", text)
+        text = self.why(f"(filter (lambda (sale) (get-in sale [:article :id]))) {self.WINDOW}")
+        self.assertIn("no record has the field article (line 2)", text)
 
     def test_it_names_other_operators_that_drop_everything(self):
         for number, (clauses, expected) in enumerate([
@@ -255,9 +251,6 @@ class Why(WithEvents):
             ("(key-by :product) (filter :ts)\n(filter :price)", "the filter on line 3 dropped all 50 records"),
         ]):
             self.assertIn(expected, self.why(clauses, number))
-
-    def test_it_gives_the_hint_about_seconds(self):
-        self.assertIn("event times seem to be in seconds", self.why(self.WINDOW, scale=1000))
 
     def test_it_has_no_finding_about_a_healthy_stream(self):
         report = self.why(f"(filter (lambda (sale) (not (get sale :void false)))) {self.WINDOW}")

@@ -131,10 +131,10 @@ class Reading(WithValues):
     def test_a_computed_pattern_is_checked_when_it_is_used(self):
         self.assert_values([('(try (parse-time "05.03.2024" (lower "dd.MM.yyyy")) (catch e (get e :error)))', "invalid-argument")])
 
-    def test_doubtful_patterns_are_warnings(self):
+    def test_confused_letters_and_a_missing_year_are_errors(self):
         done = self.run_program('(format-time 0 "yyyy-mm-dd") (parse-time "" "MMM d HH:mm")', command="check")
-        self.assertRegex(done.stderr, r"(?s)warning.*write MM.*warning.*has no year")
-        self.assertEqual(done.returncode, 0)
+        self.assertRegex(done.stderr, r"(?s)error.*write MM.*error.*has no year")
+        self.assertEqual(done.returncode, 2)
 
     def test_a_job_can_compute_a_zone_with_a_short_name(self):
         self.write("zones.txt", "uk\n")

@@ -150,7 +150,7 @@ import Testing
             "(quot 18446744073709551615 \"a\")",
             .typeMismatch(operation: "quot", expected: "an integer", found: "a string")
         ),
-        ("(sum [1 nil])", .typeMismatch(operation: "sum", expected: "a number", found: "nil")),
+        ("(sum [1 \"a\"])", .typeMismatch(operation: "sum", expected: "a number", found: "a string")),
         ("(substring \"abc\" 2 1)", .indexOutOfRange(operation: "substring", index: 1, count: 3)),
         ("(nth [1] 1)", .indexOutOfRange(operation: "nth", index: 1, count: 1)),
         ("(let ((m {:a 1})) (map m [1]))", .typeMismatch(operation: "map", expected: "a function", found: "a map")),

@@ -65,7 +65,6 @@ import Testing
         ("(cond (else 1) (true 2))", "unreachable-clause"),
         ("(let ((a 1)) 2)", "unused-binding"), ("(lambda (a) 1)", "unused-binding"),
         ("(for (x [1]) 1)", "unused-binding"), ("(match 1 (x 2))", "unused-binding"),
-        ("(define (count x) x)", "shadowed-builtin"),
         ("(define (f a & rest) (list a rest)) (f 1 2 3)", "rest-parameters"),
         ("(define f (fn [& all] all)) (f) (f 1)", "rest-parameters"),
         ("(let ((f (lambda (a . others) (cons a others)))) (f 1 2 3))", "rest-parameters"),

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The field warnings that are derived from the first records of the input before a job runs.
+/// The field diagnostics that are derived from the first records of the input before a job runs.
 @Suite struct FieldCheckRunTests {
     private let folder: TemporaryFolder
 
@@ -26,13 +26,13 @@ import Testing
     }
 
     @Test(arguments: ["check", "run"])
-    func `a misspelt JSON field is reported once and does not stop the job`(command: String) throws {
+    func `a misspelt JSON field is reported once and refuses the job`(command: String) throws {
         try self.write(map: "(emit (get (get order :user) :nmae) (get (get order :user) :nmae))")
 
         let outcome = try WeirProcess([command, "job.fl"], in: self.folder).wait()
 
-        #expect(outcome.code == 0)
-        let message = "warning[unknown-field]: none of the first records of 'in/a.json' has a field 'nmae' in 'user'"
+        #expect(outcome.code == 2)
+        let message = "error[unknown-field]: none of the first records of 'in/a.json' has a field 'nmae' in 'user'"
         #expect(outcome.notes.components(separatedBy: message).count == 2, "\(outcome.notes)")
         expect(outcome.notes, contains: ["did you mean 'name'?"])
     }
@@ -42,6 +42,6 @@ import Testing
 
         let outcome = try WeirProcess(["check", "job.fl", "-D", "input=in/a.json"], in: self.folder).wait()
 
-        expect(outcome.notes, contains: ["warning[text-as-number]: (get order :cents) is text, which never equals"])
+        expect(outcome.notes, contains: ["error[text-as-number]: (get order :cents) is text, which never equals"])
     }
 }

@@ -139,19 +139,6 @@ struct AggregateTests {
         )
     }
 
-    @Test func `a different combiner runs first, and the reduce aggregates its results`() throws {
-        let plan = try JobText.plan("\(Self.map) :combiner max :reduce (lambda (k vs) (emit k (sum vs)))")
-
-        #expect(plan.optimised.combine?.name == "max")
-        #expect(plan.aggregateTexts == ["sum"])
-        #expect(!plan.optimised.isShippingPartialStates)
-        #expect(
-            plan.reason(.combiner)
-                == "the combiner max runs in the combine tables before the shuffle, and again when a reduce table is "
-                + "spilled; reduce receives its results"
-        )
-    }
-
     @Test func `a lambda combiner runs before a general reduce`() throws {
         let plan = try JobText.plan(
             """

@@ -150,27 +150,27 @@ import Testing
             (define-mapreduce numbers
               :input (generate :records 100)
               :output (stdout)
-              :map (lambda (_key _line) (increment! visits (get cache "step")) (emit "all" 1))
+              :map (lambda (_key _line) (emit "all" (get cache "step")))
               :reduce (lambda (key counts)
                         (let ((before (get cache key 0)))
                           (put! cache key (sum counts))
                           (add! tags [before (get cache key)]))))
             (await (job:wait-completion (submit-job numbers)))
-            (println (get-value visits) (members tags))
+            (println (members tags))
             """
         )
 
-        #expect(lines == ["200 [[0 100]]"])
+        #expect(lines == ["[[0 200]]"])
     }
 
-    @Test func `members can still be used as the name of a function or message`() throws {
+    @Test func `members can be used as the name of a message`() throws {
         let lines = try self.run(
             """
-            (define-distributed-actor echo :placement 'singleton (receive (message (println message))))
+            (define-distributed-actor echo :placement 'singleton (receive ((members n) (println n))))
             (! (actor echo) (members 1))
             """
         )
 
-        #expect(lines == ["[members 1]"])
+        #expect(lines == ["1"])
     }
 }

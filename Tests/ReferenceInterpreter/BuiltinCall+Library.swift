@@ -60,7 +60,7 @@ extension BuiltinCall {
     }
 
     func spreadResult() throws(EvaluationError) -> ReferenceValue {
-        let numbers = try self.numbers(try self.elements(0))
+        let numbers = try self.numbers(try self.elements(0).present)
         let integers: [Int128?] = numbers.map { number in
             switch number {
             case .integer(let integer): Int128(integer)

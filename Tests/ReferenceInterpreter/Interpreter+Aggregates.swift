@@ -3,13 +3,13 @@ import FluentSyntax
 extension Interpreter {
     func performAggregate(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
         switch call.builtin {
-        case .sum: return try Self.sum(call, try call.elements(0))
-        case .mean: return try Self.mean(call, try call.elements(0))
+        case .sum: return try Self.sum(call, try call.elements(0).present)
+        case .mean: return try Self.mean(call, try call.elements(0).present)
         case .min: return try Self.extreme(call, .less)
         case .max: return try Self.extreme(call, .greater)
         case .quantile: return try Self.quantile(call)
-        case .median: return try Self.quantile(call, 0.5, of: try call.elements(0))
-        default: return .integer(Int64(try Self.distinct(call, try call.elements(0)).count))
+        case .median: return try Self.quantile(call, 0.5, of: try call.elements(0).present)
+        default: return .integer(Int64(try Self.distinct(call, try call.elements(0).present).count))
         }
     }
 
@@ -29,7 +29,7 @@ extension Interpreter {
     }
 
     private static func extreme(_ call: BuiltinCall, _ wanted: Ordering) throws(EvaluationError) -> ReferenceValue {
-        let values = call.count == 1 ? call[0].elements ?? [call[0]] : call.arguments
+        let values = (call.count == 1 ? call[0].elements ?? [call[0]] : call.arguments).present
         guard var best = try call.comparables(values).first else { return .nil }
         for value in values.dropFirst() where !best.isNaN {
             let order = Self.compare(value, best)
@@ -58,7 +58,7 @@ extension Interpreter {
         let isShareFirst = [TypeName.integer, TypeName.longInteger, TypeName.float].contains(call[0].typeName)
         let values = isShareFirst ? [] : try call.elements(0)
         let share = try call.number(call[isShareFirst ? 0 : 1]).double
-        return try Self.quantile(call, share, of: isShareFirst ? try call.elements(1) : values)
+        return try Self.quantile(call, share, of: (isShareFirst ? try call.elements(1) : values).present)
     }
 
     private static func quantile(
@@ -82,6 +82,11 @@ extension Interpreter {
         }
         return distinct
     }
+}
+
+extension [ReferenceValue] {
+    /// The elements other than nil, which are the ones that an aggregate uses.
+    var present: [ReferenceValue] { self.filter { if case .nil = $0 { false } else { true } } }
 }
 
 /// A sum whose printed digits do not depend on the order of its terms.

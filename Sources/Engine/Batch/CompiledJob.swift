@@ -57,7 +57,6 @@ package final class CompiledJob: Sendable {
         var compiler = ProgramCompiler()
         self.graph = graph
         self.limits = limits
-        limits.warnings?.setComparedFields(parts.map.whole.closure.comparedFields)
         self.decode = parts.projects ? parts.decode : DecodeStep(format: parts.decode.format, lines: parts.decode.lines)
         self.output = parts.output
         self.isSorted = parts.isSorted

@@ -9,7 +9,6 @@ package final class DataWarnings: Hashable, Sendable {
     private struct State {
         var subjects: Set<String> = []
         var receiver: Receiver?
-        var comparedFields: [String] = []
         var isForwarding = false
         var keyTypes: Set<JoinKeyType> = []
         var mismatchedKeys: String?
@@ -17,7 +16,6 @@ package final class DataWarnings: Hashable, Sendable {
 
     /// A kind of warning that many records can trigger, and that is therefore deduplicated without taking the lock.
     enum Frequent: UInt16 {
-        case textExtreme = 1
         case formula = 2
         case repeatedHeader = 4
         case reorderedHeader = 8
@@ -82,31 +80,27 @@ package final class DataWarnings: Hashable, Sendable {
         let parts = note.split(separator: Self.noteSeparator, maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3 else { return false }
         if parts[1] == Self.keyTypeSubject, let type = JoinKeyType.parse(String(parts[2])) {
-            self.observe(type)
+            if self.observe(type) { self.state.withLock { $0.mismatchedKeys = $0.mismatchedKeys ?? type.problem } }
         } else {
             self.report(String(parts[2]), about: String(parts[1]))
         }
         return true
     }
 
-    /// The warning about the first join that has compared text with numbers, if any.
-    package var mismatchedKeys: String? { self.state.withLock { $0.mismatchedKeys } }
+    /// The error for records of several processes that do not fit together, if any.
+    package var conflict: String? { self.layouts.conflict ?? self.state.withLock { $0.mismatchedKeys } }
 
-    /// Warns if the other side of a join has had keys of the other type.
+    /// Returns whether the other side of a join has had keys of the other type.
     ///
-    /// A worker forwards the type instead, because another process may read the other side.
-    func observe(_ type: JoinKeyType) {
+    /// A worker also forwards the type, because another process may read the other side.
+    @discardableResult
+    func observe(_ type: JoinKeyType) -> Bool {
         let (forward, isMismatch) = self.state.withLock { state -> (Receiver?, Bool) in
-            guard state.keyTypes.count < Self.keyTypeLimit, state.keyTypes.insert(type).inserted else {
-                return (nil, false)
-            }
-            guard !state.isForwarding else { return (state.receiver, false) }
-            guard state.keyTypes.contains(type.opposite) else { return (nil, false) }
-            state.mismatchedKeys = state.mismatchedKeys ?? type.warning
-            return (nil, true)
+            let isNew = state.keyTypes.count < Self.keyTypeLimit && state.keyTypes.insert(type).inserted
+            return (isNew && state.isForwarding ? state.receiver : nil, state.keyTypes.contains(type.opposite))
         }
         forward?(Self.keyTypeSubject, type.text)
-        if isMismatch { self.report(type.warning, about: type.join) }
+        return isMismatch
     }
 
     /// Reports a warning, unless one about the same subject has already been reported.
@@ -123,46 +117,8 @@ package final class DataWarnings: Hashable, Sendable {
         self.report(text(), about: "\(warning)")
     }
 
-    /// Sets the names of the fields whose values may be passed to `min` or `max`.
-    func setComparedFields(_ names: [String]) { self.state.withLock { $0.comparedFields = names } }
-
-    /// Warns if the result of `min` or `max` is a string that looks like a number.
-    ///
-    /// In a stream, `input` is the source code of the aggregate's argument.
-    @inline(never)
-    func checkExtreme(_ value: Value, isMaximum: Bool, input: String? = nil) {
-        guard value.has(.string), self.reported.load(ordering: .relaxed) & Frequent.textExtreme.rawValue == 0 else {
-            return
-        }
-        let text = value.text.trimmed
-        guard text.looksNumeric else { return }
-        self.report(.textExtreme) {
-            let known = self.state.withLock { $0.comparedFields }
-            let words = input?.split { " ():\"".contains($0) }.map(String.init) ?? []
-            let fields = known.contains(where: words.contains) ? known.filter(words.contains) : known
-            let names = fields.map { "'\($0)'" }.joined(separator: " or ")
-            let origin = fields.isEmpty ? input.map { " of \($0)" } ?? "" : " of the field \(names)"
-            let shown = text.slice(0, min(text.count, CellExample.byteLimit)).string
-            return
-                "\(isMaximum ? "max" : "min") compares strings\(origin) that look like numbers, such as \"\(shown)\"; "
-                + "as strings, \"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
-        }
-    }
-
     /// Always returns true, so that the warning collector is ignored when settings are compared.
     package static func == (left: DataWarnings, right: DataWarnings) -> Bool { true }
 
     package func hash(into hasher: inout Hasher) {}
-}
-
-extension Bytes {
-    /// Whether this is a number without zero padding.
-    ///
-    /// Padded numbers sort correctly even as strings.
-    fileprivate var looksNumeric: Bool {
-        // Rule out dates and times quickly, since they are the most common arguments.
-        if self.count > 4, self[4] == UInt8(ascii: "-") && self[3] &- UInt8(ascii: "0") < 10 { return false }
-        guard let cell = CellClass(self), cell.isNumeric else { return false }
-        return cell.loss != .prefix || self[0] == UInt8(ascii: "+")
-    }
 }

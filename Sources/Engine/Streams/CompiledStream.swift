@@ -68,16 +68,15 @@ package final class CompiledStream: Sendable {
         self.external = external
         self.sources = try graph.sources.indices.map { index throws(CompilationError) in
             let bound = graph.sources[index].settings.outOfOrdernessBound ?? outOfOrdernessBound
-            return CompiledSource(
-                functions: try StreamFunctions(
-                    source: index,
-                    of: graph,
-                    plan.definition.outputMessages,
-                    kernelsEnabled: kernelsEnabled,
-                    &compiler
-                ),
-                order: sourceOrders?[index] ?? order ?? .bounded(bound)
+            var functions = try StreamFunctions(
+                source: index,
+                of: graph,
+                plan.definition.outputMessages,
+                kernelsEnabled: kernelsEnabled,
+                &compiler
             )
+            functions.needsTime = graph.dependsOnTime || !graph.windows.isEmpty
+            return CompiledSource(functions: functions, order: sourceOrders?[index] ?? order ?? .bounded(bound))
         }
         let lateness = graph.windows.map(\.allowedLateness).max() ?? plan.definition.settings.allowedLateness
         self.stages = try graph.stages.map { stage throws(CompilationError) in
@@ -229,7 +228,6 @@ package final class CompiledStream: Sendable {
         formatsRecords: Bool = false,
         deadLetters: OutputBlock? = nil
     ) -> StreamMapStage {
-        self.warnings?.setComparedFields(self.graph.sources[0].map.whole.closure.comparedFields)
         let definition = self.plan.definition
         let sides = zip(definition.settings.sides, sideForms).map { side, form in
             SideStream(side, form: form, options: definition.messageOptions(of: side), warnings: self.warnings)

@@ -95,6 +95,9 @@ struct StreamFunctions: Sendable {
     let emission: FieldEmission?
     let time: StreamTimeCall?
 
+    /// Whether a stage uses event time, so that every record must have one.
+    var needsTime = true
+
     /// The options that control which parts of source messages are preserved in the stream's output.
     var output = MessageOptions()
     var probe = ProbeFunctions()

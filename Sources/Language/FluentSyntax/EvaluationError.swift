@@ -38,6 +38,8 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case call(CallFailure)
         /// A job could not read a distributed map, for a reason that is unrelated to the current record.
         case lookupFailed(message: String)
+        /// The records show that the program cannot mean what it says, so skipping them would hide the mistake.
+        case mistake(String)
         /// No node that stores the data is reachable.
         ///
         /// The same call may succeed later.
@@ -99,6 +101,7 @@ extension EvaluationError.Code {
         case .host: "host"
         case .call(let failure): failure.kind.rawValue
         case .lookupFailed: "lookup-failed"
+        case .mistake: "mistake"
         case .unavailable: "unavailable"
         }
     }
@@ -106,7 +109,7 @@ extension EvaluationError.Code {
     /// Whether the error is caused by the program rather than by its input data.
     package var isProgramFault: Bool {
         switch self {
-        case .undefined, .unsetParameter, .lookupFailed: true
+        case .undefined, .unsetParameter, .lookupFailed, .mistake: true
         default: false
         }
     }
@@ -117,7 +120,7 @@ extension EvaluationError.Code {
     package static func isPermanent(_ name: String) -> Bool {
         switch name {
         case "type-mismatch", "integer-overflow", "division-by-zero", "index-out-of-range", "invalid-argument",
-            "argument-count", "no-match", "undefined", "unset-parameter", "regex-limit":
+            "argument-count", "no-match", "undefined", "unset-parameter", "regex-limit", "mistake":
             true
         default: false
         }
@@ -163,7 +166,7 @@ extension EvaluationError.Code {
             "the parameter \(name) is not set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
             "the evaluation of \(what) was interrupted because the job was cancelled"
-        case .host(let message), .lookupFailed(let message), .unavailable(let message):
+        case .host(let message), .lookupFailed(let message), .mistake(let message), .unavailable(let message):
             message
         case .call(let failure):
             failure.message

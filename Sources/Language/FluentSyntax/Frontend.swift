@@ -10,7 +10,7 @@ package enum Frontend {
     ///   - patternProblem: A validator that returns the problem with a regular expression, or nil if it is valid.
     ///     Without it, regular expressions are not checked, because another layer compiles them.
     ///   - connectors: A validator for source and sink calls. Without it, only their structure is checked.
-    /// - Returns: The program, if it has no errors, and all diagnostics.
+    /// - Returns: The program, if it can be run, and all diagnostics.
     package static func check(
         _ source: SourceFile,
         patternProblem: ((String) -> String?)? = nil,
@@ -23,19 +23,20 @@ package enum Frontend {
         lowering.connectors = connectors
         let forms = lowering.lowerProgram(read.forms)
         if let connectors { lowering.checkConnectorCalls(connectors) }
-        var functions = FunctionUseCheck(source: source, forms: forms)
+        var functions = FunctionUseCheck(source: source, forms: forms, recordEmissions: lowering.recordEmissions)
         var all = DiagnosticList()
         for diagnostic in read.diagnostics { all.add(diagnostic) }
         for diagnostic in lowering.diagnostics.sorted() { all.add(diagnostic) }
         for diagnostic in functions.check() { all.add(diagnostic) }
         let program = all.hasErrors ? nil : Program(source: source, forms: forms)
+        for diagnostic in lowering.mistakes.sorted() { all.add(diagnostic) }
         return CheckedProgram(program: program, diagnostics: all.sorted())
     }
 }
 
 /// The result of checking a program.
 package struct CheckedProgram: Sendable {
-    /// The program, or nil if it has errors.
+    /// The program, or nil if an error leaves it without a meaning.
     package let program: Program?
 
     /// The diagnostics, sorted by position.

@@ -33,6 +33,7 @@ package enum TimeSpan {
     /// The text follows the option name in the message, as in `cannot be shorter than 1 ms`.
     package static func problem(with value: Constant, atLeast minimum: Int64) -> String? {
         guard let milliseconds = Self.milliseconds(of: value) else {
+            if let signed = Self.offsetMilliseconds(of: value), signed < 0 { return "cannot be negative" }
             let found = value.optionText.map { "\"\($0)\"" } ?? value.foundText
             return "needs a duration of at most 36525 days, found \(found)"
         }

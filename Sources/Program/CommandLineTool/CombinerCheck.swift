@@ -76,7 +76,15 @@ struct CombinerCheck: Sendable {
 
     private func report(on job: PlannedJob) throws(CompilationError) -> CombinerReport {
         let name = job.definition.name
-        guard case .some(.closure(let combiner)) = job.combiner, let reduce = job.wholeReduce, let map = job.map else {
+        // A builtin is left in the plan only if the reduce function does more than to repeat it.
+        let tried: Closure? =
+            switch job.combiner {
+            case .closure(let closure)?: closure
+            case .builtin(let builtin)? where builtin != .first && builtin != .last:
+                Closure(calling: builtin, parameterCounts: 1...1, range: job.definition.range)
+            default: nil
+            }
+        guard let combiner = tried, let reduce = job.wholeReduce, let map = job.map else {
             let outcome: CombinerReport.Outcome =
                 switch job.definition.combiner {
                 case .some(.builtin(let builtin)):

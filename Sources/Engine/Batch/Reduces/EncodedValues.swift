@@ -55,7 +55,7 @@ extension AggregateState {
     }
 
     private func appendSums(to values: inout EncodedValues) {
-        guard self.floatCount > 0 else { return self.appendIntegerSum(to: &values) }
+        guard self.hasFloats else { return self.appendIntegerSum(to: &values) }
         guard self.floatHigh.isFinite else { return values.append(simple: Value(self.floatPlain)) }
         values.append(simple: Value(self.floatHigh))
         if self.floatLow != 0 { values.append(simple: Value(self.floatLow)) }

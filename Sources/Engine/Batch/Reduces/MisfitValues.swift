@@ -80,7 +80,7 @@ struct MisfitValues: ~Copyable {
 
     /// Records the pairs whose values are not numbers.
     mutating func note(_ pairs: borrowing PairBuffer) {
-        for index in 0..<pairs.count where unsafe !pairs.values[index].isNumber {
+        for index in 0..<pairs.count where unsafe !pairs.values[index].isNumber && !pairs.values[index].has(.nil) {
             guard self.leftCount > 0 else { return }
             self.leftCount -= 1
             guard let offset = self.offset(ofPair: index) else { continue }
@@ -103,7 +103,6 @@ struct MisfitValues: ~Copyable {
     /// A collection is shown by its type name, because its contents are stored elsewhere.
     private static func text(of value: Value) -> String {
         switch value.tag {
-        case .nil: "nil"
         case .boolean: value.isTruthy ? "true" : "false"
         case .string where value.text.count > Self.shownBytes:
             "\"\(value.text.slice(0, Self.shownBytes).string)…\""

@@ -240,8 +240,8 @@ struct ReduceEmitter: ~Copyable {
         let name = call.kind.rawValue
         switch state.result(of: call.kind) {
         case .value(let value):
-            if value.has(.string) {
-                self.machine.workspace.limits.warnings?.checkExtreme(value, isMaximum: call.kind == .max)
+            if value.has(.string), self.machine.workspace.limits.isJob {
+                try state.checkOrder(of: value, call.kind, at: call.range)
             }
             return value
         case .long(let sum):

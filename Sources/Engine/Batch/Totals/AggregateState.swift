@@ -1,3 +1,6 @@
+internal import FluentSyntax
+internal import JobPlan
+
 /// The partial aggregate of one key, which can be merged with the states of other subtasks in any order.
 ///
 /// The same state supports every kind of aggregate. Integers are summed in 128 bits and floats in double-double
@@ -14,10 +17,13 @@ package struct AggregateState: BitwiseCopyable, Sendable {
     /// The uncompensated sum, which is the result if the exact sum is not finite.
     private(set) var floatPlain = 0.0
     package private(set) var count: Int64 = 0
-    private(set) var floatCount: Int64 = 0
+
+    /// The number of nil values, which ``count`` includes and every other aggregate ignores.
+    private var nilCount: Int64 = 0
 
     /// A bit set of the type tags of all non-numeric values that have been added.
-    private var oddTags: UInt32 = 0
+    private var oddTags: UInt16 = 0
+    private(set) var hasFloats = false
     private var hasNumber = false
     private var hasNaN = false
 
@@ -30,6 +36,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
     /// The smallest and largest values, which are nil until a value has been added.
     private var minimum = Value.nil
     private var maximum = Value.nil
+    private var widths = TextWidths()
 
     package init() {}
 
@@ -70,14 +77,17 @@ package struct AggregateState: BitwiseCopyable, Sendable {
             self.addFloat(high: value.float, low: 0)
             self.floatPlain += value.float
             self.hasNaN = self.hasNaN || value.float.isNaN
-            self.floatCount &+= 1
+            self.hasFloats = true
             if keepsExtremes { self.addExtremum(value) }
             self.hasNumber = true
         case .longInteger:
             self.addLong(value, keepsExtremes: keepsExtremes)
+        case .nil: self.nilCount &+= 1
         default:
-            self.oddTags |= 1 << UInt32(value.rawTag)
-            if keepsExtremes, value.isTextual { self.addExtremum(value) }
+            self.oddTags |= 1 << UInt16(value.rawTag)
+            guard keepsExtremes, value.isTextual else { return }
+            self.addExtremum(value)
+            self.widths.bits |= TextWidths(value.text).bits
         }
     }
 
@@ -90,7 +100,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
             let nearest = LongInteger.float(value.text)
             self.addFloat(high: nearest, low: 0)
             self.floatPlain += nearest
-            self.floatCount &+= 1
+            self.hasFloats = true
             self.isInexact = true
         }
         if keepsExtremes { self.addExtremum(value) }
@@ -113,7 +123,9 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         self.integerSum &+= other.integerSum
         self.addFloat(high: other.floatHigh, low: other.floatLow)
         self.floatPlain += other.floatPlain
-        self.floatCount &+= other.floatCount
+        self.nilCount &+= other.nilCount
+        self.hasFloats = self.hasFloats || other.hasFloats
+        self.widths.bits |= other.widths.bits
         self.oddTags |= other.oddTags
         self.hasNumber = self.hasNumber || other.hasNumber
         self.hasNaN = self.hasNaN || other.hasNaN
@@ -200,7 +212,7 @@ extension AggregateState {
     package func sum() -> AggregateResult {
         if let wrong = self.wrongType { return wrong }
         if self.isInexact { return .overflow }
-        if self.floatCount > 0 { return .value(Value(self.floatTotal)) }
+        if self.hasFloats { return .value(Value(self.floatTotal)) }
         if let sum = Int64(exactly: self.integerSum) { return .value(Value(sum)) }
         return self.hasLongs ? .long(self.integerSum) : .overflow
     }
@@ -208,17 +220,23 @@ extension AggregateState {
     /// Returns the mean as a float, or the language's nil value if there are no values.
     package func mean() -> AggregateResult {
         if let wrong = self.wrongType { return wrong }
-        guard self.count > 0 else { return .value(.nil) }
-        let total = self.floatCount > 0 ? self.floatTotal : Double(self.integerSum)
-        return .value(Value(total / Double(self.count)))
+        guard self.count > self.nilCount else { return .value(.nil) }
+        let total = self.hasFloats ? self.floatTotal : Double(self.integerSum)
+        return .value(Value(total / Double(self.count - self.nilCount)))
     }
 
     package func minimumValue() -> AggregateResult { self.extremum(self.minimum) }
 
     package func maximumValue() -> AggregateResult { self.extremum(self.maximum) }
 
+    /// Throws if the minimum or maximum may be wrong, because numbers were compared as strings.
+    func checkOrder(of extreme: Value, _ kind: AggregateKind, at range: SourceRange) throws(EvaluationError) {
+        guard self.count - self.nilCount > 1 else { return }
+        do { try self.widths.check(extreme, of: kind.rawValue) } catch { throw EvaluationError(error, at: range) }
+    }
+
     private func extremum(_ value: Value) -> AggregateResult {
-        let onlyText = !self.hasNumber && self.oddTags == 1 << UInt32(Value.Tag.string.rawValue)
+        let onlyText = !self.hasNumber && self.oddTags == 1 << UInt16(Value.Tag.string.rawValue)
         if !onlyText, let wrong = self.wrongType { return wrong }
         if !onlyText, self.hasNaN { return .value(Value(Double.nan)) }
         return .value(value)
@@ -228,7 +246,7 @@ extension AggregateState {
         guard self.oddTags != 0 else { return nil }
         // If several types are invalid, report the one with the highest tag, so that the message does not depend on
         // input order.
-        let highest = UInt8(31 - self.oddTags.leadingZeroBitCount)
+        let highest = UInt8(15 - self.oddTags.leadingZeroBitCount)
         guard let tag = Value.Tag(rawValue: highest) else { return nil }
         return .wrongType(expected: "a number", found: tag)
     }
@@ -252,21 +270,23 @@ extension AggregateState {
 ///
 /// | offset | bytes | field                                                                         |
 /// | -----: | ----: | ----------------------------------------------------------------------------- |
-/// |      0 |    16 | sum of the integers, LE                                                       |
+/// |      0 |    16 | sum of the integers, LE; without numbers, the bits of ``TextWidths``          |
 /// |     16 |    24 | sum of the floats: high and low part, then the plain sum; IEEE bit patterns   |
 /// |     40 |     8 | number of values, LE                                                          |
-/// |     48 |     8 | number of floats among them, LE                                               |
+/// |     48 |     8 | positive if any is a float, LE                                                |
 /// |     56 |     4 | tags of non-numeric values, one bit each; bits 28 to 31: see ``flags``        |
 /// |     60 |     – | the smallest, then the largest value: u32 LE length, then the encoded value   |
+///
+/// The number of nil values follows in 8 bytes if it is positive. A window skips nil, so checkpoints never have it.
 extension AggregateState {
     package func encode(into buffer: inout ByteBuffer) {
-        buffer.append(littleEndian: self.integerSum)
+        buffer.append(littleEndian: self.hasNumber ? self.integerSum : Int128(self.widths.bits))
         for bits in [self.floatHigh.bitPattern, self.floatLow.bitPattern, self.floatPlain.bitPattern] {
             buffer.append(littleEndian: bits)
         }
         buffer.append(littleEndian: self.count)
-        buffer.append(littleEndian: self.floatCount)
-        buffer.append(littleEndian: self.oddTags | self.flags)
+        buffer.append(littleEndian: Int64(self.hasFloats ? 1 : 0))
+        buffer.append(littleEndian: UInt32(self.oddTags) | self.flags)
         for extremum in [self.minimum, self.maximum] {
             let start = buffer.count
             buffer.append(littleEndian: UInt32(0))
@@ -274,6 +294,7 @@ extension AggregateState {
             try? ValueCodec.encode(extremum, into: &buffer)
             buffer.replace(at: start, littleEndian: UInt32(buffer.count - start - 4))
         }
+        if self.nilCount > 0 { buffer.append(littleEndian: self.nilCount) }
     }
 
     private static let fixedBytes = 60
@@ -309,9 +330,9 @@ extension AggregateState {
         self.floatLow = Double(bitPattern: bytes.littleEndian(UInt64.self, at: 24))
         self.floatPlain = Double(bitPattern: bytes.littleEndian(UInt64.self, at: 32))
         self.count = bytes.littleEndian(Int64.self, at: 40)
-        self.floatCount = bytes.littleEndian(Int64.self, at: 48)
+        let floatCount = bytes.littleEndian(Int64.self, at: 48)
         let flags = bytes.littleEndian(UInt32.self, at: 56)
-        self.oddTags = flags & ~Self.allFlags
+        (self.oddTags, self.hasFloats) = (UInt16(truncatingIfNeeded: flags), floatCount > 0)
         self.hasNaN = flags & Self.nanFlag != 0
         self.hasLongs = flags & Self.longsFlag != 0
         self.isInexact = flags & Self.inexactFlag != 0
@@ -319,9 +340,16 @@ extension AggregateState {
         var offset = Self.fixedBytes
         self.minimum = try Self.extremum(of: bytes, at: &offset, in: &arena)
         self.maximum = try Self.extremum(of: bytes, at: &offset, in: &arena)
+        if bytes.count - offset == 8 {
+            self.nilCount = bytes.littleEndian(Int64.self, at: offset)
+            guard self.nilCount > 0, self.nilCount <= self.count else { throw .impossible(offset: offset) }
+            offset += 8
+        }
         guard offset == bytes.count else { throw .trailingBytes(offset: offset) }
-        try self.checkTotals()
+        try self.checkTotals(floatCount: floatCount, tags: flags & ~Self.allFlags)
         try self.checkExtremes()
+        guard !self.hasNumber else { return }
+        (self.widths.bits, self.integerSum) = (UInt32(truncatingIfNeeded: self.integerSum), 0)
     }
 
     private static func extremum(
@@ -337,16 +365,16 @@ extension AggregateState {
         return try ValueCodec.decode(bytes.slice(offset, offset + count), in: &arena, text: .borrowed)
     }
 
-    private func checkTotals() throws(ValueDecodingError) {
+    private func checkTotals(floatCount: Int64, tags: UInt32) throws(ValueDecodingError) {
         guard (-Self.integerSumLimit...Self.integerSumLimit).contains(self.integerSum) else {
             throw .impossible(offset: 0)
         }
-        guard self.count >= 0, (0...self.count).contains(self.floatCount) else { throw .impossible(offset: 40) }
+        guard self.count >= 0, (0...self.count).contains(floatCount) else { throw .impossible(offset: 40) }
         let isPossible =
-            self.oddTags & ~Self.oddTagsMask == 0
+            tags & ~Self.oddTagsMask == 0
             && (self.count > 0 || self.oddTags == 0 && !self.hasNumber)
-            && (self.floatCount == 0 || self.hasNumber)
-            && (self.floatCount > 0 || !self.hasNaN && !self.isInexact)
+            && (!self.hasFloats || self.hasNumber)
+            && (self.hasFloats || !self.hasNaN && !self.isInexact)
             && (self.hasNumber || !self.hasLongs)
         guard isPossible else { throw .impossible(offset: 56) }
     }
@@ -357,15 +385,15 @@ extension AggregateState {
         guard (self.minimum.tag == .nil) == (self.maximum.tag == .nil) else {
             throw .impossible(offset: Self.fixedBytes)
         }
-        let hasText = self.oddTags & 1 << UInt32(Value.Tag.string.rawValue) != 0
+        let hasText = self.oddTags & 1 << UInt16(Value.Tag.string.rawValue) != 0
         for extremum in [self.minimum, self.maximum] {
             let isSeen =
                 switch extremum.tag {
                 case .nil: true
                 case .integer: self.hasNumber
-                case .float: self.floatCount > 0
+                case .float: self.hasFloats
                 // States written by earlier versions counted long integers as floats.
-                case .longInteger: self.hasLongs || self.floatCount > 0
+                case .longInteger: self.hasLongs || self.hasFloats
                 case .string: hasText
                 case .boolean, .symbol, .keyword, .list, .map, .set, .function, .regex, .builtin, .stream, .handle:
                     false

@@ -103,7 +103,8 @@ enum CombinableType: Hashable {
             let isSummand = kind != .sum || !value.has(.longInteger) || LongInteger.summand(value.text) != nil
             self = isSummand ? .number : .other
         } else {
-            self = value.has(.string) && kind != .sum ? .text : .other
+            // The reduce function must see the strings that spell numbers, to tell whether their order is in doubt.
+            self = value.has(.string) && kind != .sum && TextWidths(value.text).bits == 0 ? .text : .other
         }
     }
 }

@@ -114,7 +114,7 @@ extension EvaluationError.Code {
     /// running.
     var isCatchable: Bool {
         switch self {
-        case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed: false
+        case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed, .mistake: false
         case .typeMismatch, .integerOverflow, .divisionByZero, .indexOutOfRange, .invalidArgument, .argumentCount,
             .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host, .call, .unavailable:
             true

@@ -18,6 +18,8 @@ package struct MachineLimits: Hashable, Sendable {
     /// The collector for data warnings, which is set only if the machine runs a job's functions.
     package var warnings: DataWarnings?
 
+    var isJob: Bool { self.warnings != nil }
+
     package struct SQLFunction: Hashable, Sendable {
         let name: String
         let body: String

@@ -162,7 +162,7 @@ extension Workspace {
     mutating func quantile(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         // The type of the first argument determines the argument order.
         let isShareFirst = builtin == .quantile && arguments[0].isNumber
-        let elements = try self.elements(arguments[isShareFirst ? 1 : 0], builtin)
+        let elements = try self.withoutNil(try self.elements(arguments[isShareFirst ? 1 : 0], builtin))
         let share = try self.share(builtin, arguments, sequenceIndex: isShareFirst ? 1 : 0)
         for index in 0..<elements.count { _ = try self.number(elements[index], builtin) }
         try self.check(share)
@@ -177,6 +177,17 @@ extension Workspace {
             search.endPass(share: share)
         }
         return search.result
+    }
+
+    private mutating func withoutNil(_ elements: Elements) throws(Code) -> Elements {
+        guard (0..<elements.count).contains(where: { elements[$0].has(.nil) }) else { return elements }
+        let kept = try self.makeElements(elements.count)
+        var count = 0
+        for index in 0..<elements.count where !elements[index].has(.nil) {
+            kept[count] = elements[index]
+            count += 1
+        }
+        return kept.slice(0, count)
     }
 
     /// Returns the quantile by sorting all elements.
@@ -219,6 +230,7 @@ extension Machine where Host: ~Copyable {
             while let value = try self.pull(stream, index) {
                 index += 1
                 try self.workspace.count(1)
+                if value.has(.nil) { continue }
                 if !isChecked { _ = try self.workspace.number(value, builtin) }
                 if value.has(.longInteger) {
                     arguments[streamIndex] = try self.materialise(arguments[streamIndex])

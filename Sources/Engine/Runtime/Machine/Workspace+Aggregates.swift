@@ -13,6 +13,7 @@ struct Aggregate: ~Copyable {
     ///
     /// The caller must protect it from garbage collection.
     var kept = Value.nil
+    var widths = TextWidths()
     var distinct = EncodedKeySet()
     /// Whether earlier keys have been spilled to the host, or nil if the host cannot spill.
     var hasSpilled: Bool? = false
@@ -121,8 +122,10 @@ extension Workspace {
             elements = try self.elements(arguments[0], builtin)
         }
         var aggregate = Aggregate(builtin)
-        if isExtreme {
-            for index in 0..<elements.count { try self.checkComparable(elements[0], elements[index], builtin) }
+        if isExtreme, let first = (0..<elements.count).first(where: { !elements[$0].has(.nil) }) {
+            for index in first..<elements.count where !elements[index].has(.nil) {
+                try self.checkComparable(elements[first], elements[index], builtin)
+            }
         }
         for index in 0..<elements.count { try self.add(elements[index], to: &aggregate) }
         return try self.result(of: aggregate)
@@ -130,6 +133,7 @@ extension Workspace {
 
     mutating func add(_ value: Value, to aggregate: inout Aggregate) throws(Code) {
         let builtin = aggregate.builtin
+        guard !value.has(.nil) || builtin == .count else { return }
         aggregate.count &+= 1
         switch builtin {
         case .sum, .mean:
@@ -141,6 +145,7 @@ extension Workspace {
                 aggregate.sum.add(try self.number(value, builtin))
             }
         case .min, .max:
+            if value.has(.string) { aggregate.widths.bits |= TextWidths(value.text).bits }
             guard aggregate.count > 1 else {
                 try self.checkComparable(value, value, builtin)
                 aggregate.kept = value
@@ -177,8 +182,8 @@ extension Workspace {
             return try self.makeLong(sum.integers, .sum)
         case .mean: return aggregate.count == 0 ? .nil : Value(aggregate.sum.float / Double(aggregate.count))
         case .min, .max:
-            if aggregate.kept.has(.string) {
-                self.limits.warnings?.checkExtreme(aggregate.kept, isMaximum: aggregate.builtin == .max)
+            if aggregate.widths.areMixed, aggregate.count > 1, self.limits.isJob {
+                try aggregate.widths.check(aggregate.kept, of: aggregate.builtin.name)
             }
             return aggregate.kept
         case .standardDeviation, .variance:

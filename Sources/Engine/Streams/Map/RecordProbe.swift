@@ -55,15 +55,28 @@ struct ProbeFunctions: Sendable {
     var fields: [[UInt8]] = []
     var timeFields: [String] = []
     var time: (parameter: String, body: String)?
+    var timeRange: SourceRange?
     var trace: FunctionIndex?
+
+    /// The fields without a fallback, with their indices in ``fields``.
+    var required: [(index: Int, name: String, range: SourceRange, isKey: Bool)] = []
+
+    /// The names of the fields that the program reads, which are therefore not misspellings of another.
+    var readNames: Set<String> = []
 
     init() {}
 
     init(_ probe: StepProbe?, _ compiler: inout ProgramCompiler) throws(CompilationError) {
         self.fields = probe?.fields.map { Array($0.name.utf8) } ?? []
         self.timeFields = probe?.timeFields ?? []
-        self.time = probe?.time
+        (self.time, self.timeRange) = (probe?.time, probe?.timeRange)
         self.trace = try probe?.trace.map { closure throws(CompilationError) in try compiler.add(closure) }
+        guard let probe else { return }
+        self.required = probe.requiredFields.map { index in
+            let field = probe.fields[index]
+            return (index, field.name, field.range, probe.uses.keys.contains(field.name))
+        }
+        self.readNames = probe.uses.guarded.union(probe.fields.map(\.name))
     }
 }
 

@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import FluentSyntax
 
 /// The first stage of a source subtask, which converts a source's blocks into stream elements.
 ///
@@ -42,7 +43,14 @@ package protocol SourceStage: AnyObject {
 package final class MapSourceStage: SourceStage {
     private var stage: StreamMapStage
 
-    package init(_ stage: consuming StreamMapStage) { self.stage = stage }
+    /// Returns whether the stream has never written anything, or is nil once the program is no longer judged.
+    private var isBeforeOutput: (() -> Bool)?
+
+    /// Creates a stage, which fails if its first records show a mistake while `isBeforeOutput` returns true.
+    package init(_ stage: consuming StreamMapStage, isBeforeOutput: (() -> Bool)? = nil) {
+        self.stage = stage
+        self.isBeforeOutput = isBeforeOutput
+    }
 
     package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
         self.stage.addSplit(named: name, latest: latest, origin: origin, isOfMessages: isOfMessages)
@@ -67,7 +75,17 @@ package final class MapSourceStage: SourceStage {
     package func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
         self.stage.begin(messages, of: reader, numbers: numbers)
     }
-    package func step() throws(EngineError) -> Bool { try self.stage.step() }
+    package func step() throws(EngineError) -> Bool {
+        guard let isBeforeOutput = self.isBeforeOutput else { return try self.stage.step() }
+        let box = self.stage.currentDecoder
+        let hasMore = try self.stage.step()
+        let isLast = self.stage.metrics.records >= StreamMapStage.judgedRecordLimit
+        guard isLast || !hasMore || self.stage.isFull else { return true }
+        let mayFail = isBeforeOutput()
+        if mayFail, let mistake = self.stage.findMistake() { throw .evaluation(mistake, box.place) }
+        if isLast || !mayFail { self.isBeforeOutput = nil }
+        return hasMore
+    }
     package var processedMessageCount: Int { self.stage.processedMessageCount }
 
     package func advance(isComplete: Bool, isForced: Bool) {

@@ -28,8 +28,9 @@ extension StreamMapStage {
     /// Returns the event time of the current record.
     mutating func time(_ box: SplitDecoder, _ sourceTime: Int64?) throws -> Int64 {
         guard let function = self.functions.time else {
-            guard let sourceTime else { throw RecordTimeError.missing }
-            return try RecordTimeError.check(sourceTime)
+            if sourceTime == nil, self.functions.needsTime { throw RecordTimeError.missing }
+            // A sink replaces the time 0 with the current time.
+            return try RecordTimeError.check(sourceTime ?? 0)
         }
         let value = try function.call(&self.machine, box, fieldStart: self.functions.mapFieldCount)
         switch value.tag {

@@ -114,7 +114,7 @@ extension ProcessStage where Store: ~Copyable {
         let firstRetained = times.lowerBound + delay
         let isLate = isBehind && self.joining.earliest[record.isRight ? 0 : 1] < firstRetained
         if !self.joining.isOpen {
-            self.checkType(of: key, isRight: record.isRight)
+            try self.checkType(of: key, isRight: record.isRight, at: operation.range)
             let byteCount = max(self.select(key, in: store), record.encoding.count)
             guard !isNeeded || byteCount <= JoinRecord.bytesLimit else {
                 try self.refuse(record, of: key, byteCount: byteCount, operation)
@@ -138,13 +138,19 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    private mutating func checkType(of key: StateKey, isRight: Bool) {
+    private mutating func checkType(of key: StateKey, isRight: Bool, at range: SourceRange) throws(EngineError) {
         guard (isRight ? self.joining.checksLeft.right : self.joining.checksLeft.left) > 0 else { return }
         if isRight { self.joining.checksLeft.right -= 1 } else { self.joining.checksLeft.left -= 1 }
         self.keyArena.reset()
         guard let check = self.settings.keyCheck, let value = try? key.value(in: &self.keyArena) else { return }
-        guard value.has(.list) else { return check.observe(value, element: 0, isRight: isRight) }
-        for index in 0..<value.count { check.observe(value.elements[index], element: index, isRight: isRight) }
+        do throws(EvaluationError) {
+            guard value.has(.list) else { return try check.observe(value, element: 0, isRight: isRight, at: range) }
+            for index in 0..<value.count {
+                try check.observe(value.elements[index], element: index, isRight: isRight, at: range)
+            }
+        } catch {
+            throw .evaluation(error, ReduceEmitter.place(value))
+        }
     }
 
     /// Selects a key in the store, and returns the key's size.

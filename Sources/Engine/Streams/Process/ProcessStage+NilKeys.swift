@@ -14,10 +14,6 @@ extension ProcessStage where Store: ~Copyable {
         guard !key.words.isText, key.words.integer == nil, self.hasNil(key) else { return false }
         switch (self.settings.nilKeys, self.operation) {
         case (.match, _): return false
-        case (.report, _):
-            // Count each record only once. A join revisits a record if it has more matches than fit in one step.
-            if self.isBetweenRecords { self.nilKeyCount += 1 }
-            return false
         case (.drop, _): self.filteredCount += 1
         case (.pass, .join(let operation)): try self.passUnmatched(record, at: time, of: key, operation)
         case (.pass, _): self.pass(record, metadata, at: time, of: key)

@@ -93,10 +93,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     package internal(set) var firingCount = 0
 
     /// The number of records processed.
-    ///
-    /// `nilKeyCount` is the number of records with a nil key, if the policy is ``NilKeyPolicy/report``.
     package var takenCount = 0
-    package internal(set) var nilKeyCount = 0
 
     /// The named timers of the key that is being processed.
     var named = NamedTimers()

@@ -19,6 +19,9 @@ package struct TimeFindings: Hashable, Sendable {
     package private(set) var unit: TimeUnit?
     package private(set) var unitExample: Int64 = 0
 
+    /// Whether any of the times that were inspected is plausible in milliseconds.
+    private(set) var hasPlausibleTime = false
+
     /// The first record that was too far ahead of the wall clock.
     ///
     /// `futureCount` is the number of such records.
@@ -57,7 +60,9 @@ package struct TimeFindings: Hashable, Sendable {
     }
 
     mutating func noteUnit(of time: Int64) {
-        guard self.unit == nil, let unit = TimeUnit(seemingOf: time) else { return }
+        guard time != WatermarkTracker.none else { return }
+        guard let unit = TimeUnit(seemingOf: time) else { return self.hasPlausibleTime = true }
+        guard self.unit == nil else { return }
         self.unit = unit
         self.unitExample = time
     }

@@ -101,9 +101,7 @@ struct WindowEmitter: ~Copyable {
                         arguments.append(.nil)
                         continue
                     }
-                    let value = try unsafe table.result(of: column, states, in: &self.machine.workspace.arena)
-                    if value.has(.string) { self.machine.workspace.limits.warnings?.check(value, of: column) }
-                    arguments.append(value)
+                    arguments.append(try unsafe table.result(of: column, states, in: &self.machine.workspace.arena))
                 }
                 _ = try self.machine.call(function, arguments)
             }
@@ -121,15 +119,7 @@ struct WindowEmitter: ~Copyable {
     ) -> Bool {
         do {
             try self.machine.host.write(template) { index in
-                let value = unsafe try table.result(
-                    of: self.layout.columns[index],
-                    states,
-                    in: &self.machine.workspace.arena
-                )
-                if value.has(.string) {
-                    self.machine.workspace.limits.warnings?.check(value, of: self.layout.columns[index])
-                }
-                return value
+                unsafe try table.result(of: self.layout.columns[index], states, in: &self.machine.workspace.arena)
             }
             return true
         } catch {
@@ -160,9 +150,6 @@ struct WindowEmitter: ~Copyable {
             }
         } catch {
             return try self.reject(key, error, self.mark)
-        }
-        for index in self.results.indices where self.results[index].has(.string) {
-            self.machine.workspace.limits.warnings?.check(self.results[index], of: self.layout.results[index])
         }
         if let template = self.template, self.writeResults(template) { return }
         let mark = self.mark
@@ -271,8 +258,11 @@ extension SliceTable {
             case .mean: .mean
             default: .sum
             }
-        switch unsafe Self.numberState(words, column).result(of: kind) {
-        case .value(let value): return value
+        let state = unsafe Self.numberState(words, column)
+        switch state.result(of: kind) {
+        case .value(let value):
+            if value.has(.string) { try state.checkOrder(of: value, kind, at: column.aggregate.range) }
+            return value
         case .long(let sum):
             if let value = WideInteger(sum).value(in: &arena) { return value }
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: column.aggregate.range)
@@ -370,13 +360,5 @@ extension SliceTable {
             )
             throw EvaluationError(code, at: column.aggregate.range)
         }
-    }
-}
-
-extension DataWarnings {
-    fileprivate func check(_ result: Value, of column: WindowLayout.Column) {
-        let function = column.aggregate.function
-        guard function == .min || function == .max else { return }
-        self.checkExtreme(result, isMaximum: function == .max, input: column.aggregate.input)
     }
 }

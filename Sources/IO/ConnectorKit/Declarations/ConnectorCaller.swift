@@ -21,6 +21,9 @@ package struct ConnectorCaller: Sendable {
     /// The time after which a call stops waiting for an outage to end, or nil if only the connector limits it.
     package var outageLimit: Duration? = ConnectorCaller.current?.outageLimit
 
+    /// The function that is told of an input that does not exist, while the call waits for it to be created.
+    package var noteMissingInput: (@Sendable (String) -> Void)? = ConnectorCaller.current?.noteMissingInput
+
     package init(
         outputID: String? = nil,
         warn: (@Sendable (String) -> Void)? = nil,

@@ -64,12 +64,11 @@ extension Builtin {
             || (self.handler == .cluster && self.context == .topLevelOrTask)
     }
 
+    /// Whether the builtin's name stands for its value, like a variable.
+    var isReadByName: Bool { self == .state || self == .groupKey }
+
     package var isRoute: Bool { [.getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute].contains(self) }
 
     /// Whether the builtin's name refers to a middleware function.
     package var isMiddleware: Bool { [.rateLimit, .requireToken, .logRequests, .cors].contains(self) }
-
-    /// Whether the builtin was added after the last release, in which case existing programs may already define the
-    /// same name.
-    var isAddedAfterRelease: Bool { self.rawValue > Builtin.watchMap.rawValue }
 }

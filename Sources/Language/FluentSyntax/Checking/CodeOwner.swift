@@ -41,6 +41,14 @@ enum CodeOwner: Hashable {
         }
     }
 
+    /// The global function that contains the code.
+    var functionName: String? {
+        switch self {
+        case .function(let name), .result(let name): name
+        default: nil
+        }
+    }
+
     /// Whether the code belongs to an actor.
     var isActor: Bool { self == .actor || self == .transientActor || self == .actorState }
 
@@ -121,4 +129,24 @@ enum CodeOwner: Hashable {
             false
         }
     }
+}
+
+extension CodeOwner {
+    /// Creates the context of an option's function, or returns nil if the option is not a job function.
+    init?(_ option: JobForm.Option, of kind: JobForm.Kind) {
+        switch DataflowForm.localName(of: option.name) {
+        case "map": self = kind.isStream ? .streamMap : .batchMap
+        case "reduce": self = kind.isStream ? .windowReduce : .job
+        case "combiner": self = .combiner
+        case "time": self = .valued
+        case let name where ProcessorForm.isStateful(name): self = .stateful
+        case let name where ProcessorForm.isFunction(name): self = .valued
+        default: return nil
+        }
+    }
+}
+
+extension JobForm {
+    /// The values of the options that are called for records, keys or timers.
+    package var functions: [Expression] { self.options.filter { CodeOwner($0, of: self.kind) != nil }.map(\.value) }
 }

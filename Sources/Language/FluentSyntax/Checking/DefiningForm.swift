@@ -14,11 +14,6 @@ enum DefiningForm: String, CaseIterable {
     case healthCheck = "define-health-check"
     case circuitBreaker = "define-circuit-breaker"
 
-    /// Whether the form's name is reserved, so that programs cannot bind it.
-    ///
-    /// Forms added since the last release are not reserved, because existing programs may already bind their names.
-    var isReserved: Bool { ![.dataflow, .service, .healthCheck, .circuitBreaker].contains(self) }
-
     /// One row of the table of defining forms.
     struct Definition {
         /// The syntax that follows the name, for error messages.

@@ -19,6 +19,7 @@ struct FunctionUseCheck {
     }
 
     private let source: SourceFile
+    private let recordEmissions: Set<SourceRange>
     private var uses: [Use] = []
     private var emissions: [Site] = []
     private var limited: [LimitedPlace: [Site]] = [:]
@@ -35,8 +36,8 @@ struct FunctionUseCheck {
     private var namesEventual = false
     private var diagnostics = DiagnosticList()
 
-    init(source: SourceFile, forms: [Expression]) {
-        self.source = source
+    init(source: SourceFile, forms: [Expression], recordEmissions: Set<SourceRange>) {
+        (self.source, self.recordEmissions) = (source, recordEmissions)
         self.emittable = EmittableValues(forms)
         self.sendable = EmittableValues(forms, takingNames: true)
         for form in forms { self.visitTopLevel(form) }
@@ -238,19 +239,7 @@ struct FunctionUseCheck {
     private mutating func visitJob(_ job: JobForm, _ owner: CodeOwner) {
         self.boundGlobals[job.name] = "a job"
         for option in job.options {
-            self.visit(option.value, Self.owner(of: DataflowForm.localName(of: option.name), in: job.kind) ?? owner)
-        }
-    }
-
-    /// Returns the context of an option's function, or nil if the option is not a job function.
-    private static func owner(of option: String, in kind: JobForm.Kind) -> CodeOwner? {
-        switch option {
-        case "map": kind.isStream ? .streamMap : .batchMap
-        case "reduce": kind.isStream ? .windowReduce : .job
-        case "combiner": .combiner
-        case "time": .valued
-        default:
-            if ProcessorForm.isStateful(option) { .stateful } else { ProcessorForm.isFunction(option) ? .valued : nil }
+            self.visit(option.value, CodeOwner(option, of: job.kind) ?? owner)
         }
     }
 
@@ -287,9 +276,13 @@ struct FunctionUseCheck {
                 }
             self.diagnostics.error("emit-outside-job", message, help: help, at: emission.range)
         }
+        self.checkRecordEmissions()
         let emitters = self.functions(reaching: self.emissions)
+        let pairEmitters = self.functions(reaching: self.emissions.filter { !self.recordEmissions.contains($0.range) })
         for use in self.uses where !use.owner.mayEmitPairs {
-            guard let emission = emitters[use.name] else { continue }
+            guard let emission = (use.owner == .stateful ? pairEmitters : emitters)[use.name] else { continue }
+            let advice =
+                use.owner == .stateful ? "write (emit record) there" : "use the function only in :map or :reduce"
             let caller =
                 switch use.owner {
                 case .combiner: "a combiner"
@@ -303,10 +296,20 @@ struct FunctionUseCheck {
                 }
             self.diagnostics.error(
                 "emit-outside-job",
-                "\(use.name) calls emit, so \(caller) cannot use it",
-                help: "the call to emit is at \(self.place(emission)); use the function only in :map or :reduce",
+                "\(use.name) calls emit\(use.owner == .stateful ? " with a key" : ""), so \(caller) cannot use it",
+                help: "the call to emit is at \(self.place(emission)); \(advice)",
                 at: use.range
             )
+        }
+    }
+
+    /// Reports each `(emit record)` in a function that a `:map` or `:reduce` uses.
+    private mutating func checkRecordEmissions() {
+        let names = self.names { $0.isJob && $0.mayEmitPairs }
+        for site in self.emissions where self.recordEmissions.contains(site.range) {
+            guard let name = site.owner.functionName, names.contains(name) else { continue }
+            let help = "write (emit key value), because :map or :reduce uses \(name)"
+            self.diagnostics.error("argument-count", "emit takes 2 arguments, got 1", help: help, at: site.range)
         }
     }
 

@@ -24,7 +24,6 @@ struct GlobalTable {
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
-    private(set) var definesServices = false
     private(set) var jobsWithParameters: Set<String> = []
 
     init(_ forms: [SyntaxNode]) {
@@ -40,7 +39,7 @@ struct GlobalTable {
         guard case .list(let items) = form.kind, items.count >= 2 else { return }
         guard let head = items[0].symbol else { return }
         if let defining = DefiningForm(rawValue: head) {
-            guard defining.isReserved || !bound.contains(head) else { return }
+            guard !bound.contains(head) else { return }
             let definition = defining.definition
             if case .job = definition.role, case .list(let signature) = items[1].kind, let name = signature.first {
                 self.jobsWithParameters.insert(name.symbol ?? "")
@@ -48,7 +47,6 @@ struct GlobalTable {
             }
             self.add(items[1], definition.role)
             definition.declare?(&self.actors, items)
-            if defining == .service { self.definesServices = true }
             if defining == .healthCheck, let name = items[1].symbol { self.healthChecks.insert(name) }
         } else if head == SpecialForm.define.rawValue {
             self.collectDefine(items)

@@ -22,3 +22,20 @@ extension String {
     /// Returns the most likely intended spelling among the candidates, or nil if no candidate is close.
     package func nearest(among candidates: [String]) -> String? { NearestName.find(self, among: candidates) }
 }
+
+extension String {
+    /// Returns the candidate that differs from this field name only by case, punctuation or one slip of a letter.
+    ///
+    /// It is stricter than a suggestion, because it refuses a job: `date` is not `rate`, and `line1` is not `line2`.
+    package func respelling(among candidates: some Sequence<String>) -> String? {
+        let units = { (name: String) in Array(name.lowercased().filter { $0.isLetter || $0.isNumber }) }
+        let own = units(self)
+        guard !own.isEmpty else { return nil }
+        let comparable = candidates.filter { candidate in
+            let other = units(candidate)
+            return candidate != self && other.filter(\.isNumber) == own.filter(\.isNumber)
+                && (Swift.min(own.count, other.count) > 4 || other.sorted() == own.sorted())
+        }
+        return EditDistance.nearest(to: self, among: comparable, limit: own.count > 3 ? 1 : 0, units: units)
+    }
+}

@@ -24,10 +24,8 @@ enum SpecialForm: String, CaseIterable {
     case assign = "set!"
     case quote
 
-    /// Returns whether a name belongs to a special form or a reserved defining form.
-    static func isForm(_ name: String) -> Bool {
-        SpecialForm(rawValue: name) != nil || DefiningForm(rawValue: name)?.isReserved == true
-    }
+    /// Returns whether a name belongs to a special form.
+    static func isForm(_ name: String) -> Bool { SpecialForm(rawValue: name) != nil }
 
     /// Returns the usage of the special form or defining form with this name.
     static func usage(of name: String) -> String? {

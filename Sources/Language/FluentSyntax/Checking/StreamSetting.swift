@@ -35,6 +35,8 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         case span(atLeast: Int64)
         /// A duration or a number of months.
         case windowLength
+        /// A positive or negative duration.
+        case shift
         case zone
         /// A number of records.
         case count
@@ -54,7 +56,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
 
     fileprivate var options: [(name: String, rule: Rule)] {
         switch self {
-        case .tumblingWindow: [("offset", .span(atLeast: 0)), ("zone", .zone)]
+        case .tumblingWindow: [("offset", .shift), ("zone", .zone)]
         case .slidingWindow: [("zone", .zone)]
         case .sessionWindow, .countWindow, .globalWindow, .outOfOrderness: []
         case .trigger: [("early", .span(atLeast: 1)), ("early-count", .count), ("late", .word(["each", "gathered"]))]
@@ -130,7 +132,8 @@ package enum StreamSetting: String, CaseIterable, Sendable {
 
     private func offsetProblem(_ arguments: [Constant?], _ options: [(name: String, value: Constant?)]) -> Problem? {
         guard self == .tumblingWindow, let size = arguments.first??.windowMilliseconds,
-            let offset = options.first(where: { $0.name == "offset" })?.value?.milliseconds, offset >= size
+            let offset = options.first(where: { $0.name == "offset" })?.value.flatMap(TimeSpan.offsetMilliseconds),
+            abs(offset) >= size
         else { return nil }
         return Problem(
             place: .option("offset"),
@@ -149,6 +152,7 @@ extension StreamSetting.Rule {
         case .windowLength:
             guard TimeSpan.months(of: value) == nil else { return nil }
             return TimeSpan.problem(with: value, atLeast: 1).map { ($0, "\(TimeSpan.advice), or \"1 month\"") }
+        case .shift: return TimeSpan.offsetProblem(with: value).map { ($0, TimeSpan.advice) }
         case .zone:
             if case .string = value { return nil }
             return ("needs the name of a time zone, found \(value.foundText)", "write \"Europe/Berlin\" or \"UTC\"")

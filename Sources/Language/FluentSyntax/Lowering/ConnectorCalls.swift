@@ -16,8 +16,8 @@ struct ConnectorCalls {
     private var rolesOfNames: [String: Set<ConnectorRole>] = [:]
     private var definitions: [SourceRange: String] = [:]
     private var values: [String: Expression] = [:]
-    /// The sources of streams that have no `:time` option.
-    private(set) var untimedSources: [Expression] = []
+    /// The sources of streams that have no `:time` option, and what each stream does with time.
+    private(set) var untimedSources: [(source: Expression, use: TimeUse)] = []
     /// The enclosing call of each call that is nested in an option, such as `(csv …)`.
     private var outerCalls: [SourceRange: Call] = [:]
 
@@ -41,7 +41,7 @@ struct ConnectorCalls {
     }
 
     /// Records a stream source for which the program does not specify an event time.
-    mutating func noteUntimed(_ source: Expression) { self.untimedSources.append(source) }
+    mutating func noteUntimed(_ source: Expression, use: TimeUse) { self.untimedSources.append((source, use)) }
 
     /// Returns the statically known connector calls that make up a source, each with its location for diagnostics.
     ///
@@ -81,6 +81,26 @@ struct ConnectorCalls {
     }
 }
 
+/// The extent to which the results of a stream depend on event time.
+enum TimeUse: Comparable {
+    case unused
+    /// A `process` without timers or `:ttl` depends on it only if its functions ask for it.
+    case observable
+    case required
+
+    /// `option` returns the value of an option of the processor.
+    init(_ processor: ProcessorForm, option: (String) -> Expression?) {
+        let uses: [TimeUse] = processor.stages.enumerated().map { index, stage in
+            switch stage.kind {
+            case .keyBy: .unused
+            case .process where !stage.hasTimer && option(ProcessorForm.stageOption(index, "ttl")) == nil: .observable
+            case .process, .deduplicate, .join: .required
+            }
+        }
+        self = processor.hasWindow ? .required : uses.max() ?? .unused
+    }
+}
+
 extension Lowering {
     /// Validates the source and sink calls against their connectors.
     mutating func checkConnectorCalls(_ connectors: any ConnectorChecking) {
@@ -104,9 +124,10 @@ extension Lowering {
         self.checkTimes(connectors)
     }
 
-    /// Reports streams whose records have no event time.
+    /// Reports streams that need event time, but whose records have none.
     private mutating func checkTimes(_ connectors: any ConnectorChecking) {
-        for source in self.connectorCalls.untimedSources where !self.diagnostics.hasError(in: source.range) {
+        for (source, use) in self.connectorCalls.untimedSources where !self.diagnostics.hasError(in: source.range) {
+            guard use == .required || use == .observable && self.readsEventTime else { continue }
             let parts = self.connectorCalls.parts(of: source)
             guard let timeless = parts.first(where: { !connectors.givesTime($0.name) }) else { continue }
             self.diagnostics.error(

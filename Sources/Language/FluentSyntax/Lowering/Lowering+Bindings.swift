@@ -121,19 +121,7 @@ extension Lowering {
             )
             return nil
         }
-        guard self.canBind(name, at: node.range) else { return nil }
-        // A program without actors may freely use names such as `stop` and `self`.
-        if let builtin = Builtin(name: name), !builtin.isAddedAfterRelease,
-            builtin.handler != .actors || !self.globals.actors.isEmpty
-        {
-            self.diagnostics.warning(
-                "shadowed-builtin",
-                "this definition shadows the builtin \(name) in the whole file",
-                help: "choose another name unless this is intended",
-                at: node.range
-            )
-        }
-        return name
+        return self.canBind(name, at: node.range) ? name : nil
     }
 
     mutating func refuseInnerDefinition(_ items: [SyntaxNode]) -> Expression {

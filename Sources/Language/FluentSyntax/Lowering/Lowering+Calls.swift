@@ -77,6 +77,11 @@ extension Lowering {
         var arguments =
             builtin.takesZone ? self.timeArguments(builtin, items) : items.dropFirst().map { self.lower($0) }
         if builtin == .emit, self.isStateful { return self.passing(arguments, range: range) }
+        if builtin == .emit, self.isInDefinition, arguments.count == 1 {
+            self.recordEmissions.insert(range)
+            return self.passing(arguments, range: range)
+        }
+        if [.eventTime, .watermark, .alert].contains(builtin) { self.readsEventTime = true }
         let signature = builtin.signature
         let isTooMany = signature.maximumCount.map { arguments.count > $0 } ?? false
         guard arguments.count >= signature.minimumCount, !isTooMany else {

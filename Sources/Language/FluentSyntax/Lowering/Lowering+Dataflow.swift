@@ -166,6 +166,11 @@ extension Lowering {
             case .name, .union: false
             }
         }
+        let uses: [TimeUse] = draft.form.flows.flatMap(\.steps).map { step in
+            guard case .records(let form, let part) = step else { return .required }
+            return TimeUse(form) { draft.value($0, of: part) }
+        }
+        let use: TimeUse = joins ? .required : uses.max() ?? .unused
         for source in draft.form.sources {
             guard let value = draft.value("source", of: source.part) else { continue }
             // A file source without an event time is treated as a lookup table and read in batch mode.
@@ -178,7 +183,9 @@ extension Lowering {
             let isRight: (ConnectorName) -> Bool = isStream ? \.isSource : \.isBatchSource
             let role = "the source \(source.name)"
             self.checkConnector(value, isAllowed: isRight, role: role, as: isStream ? .streamSource : .batchSource)
-            if isStream, draft.value("time", of: source.part) == nil { self.connectorCalls.noteUntimed(value) }
+            if isStream, draft.value("time", of: source.part) == nil {
+                self.connectorCalls.noteUntimed(value, use: use)
+            }
         }
         for sink in draft.form.sinks {
             guard let value = draft.value("sink", of: sink.part) else { continue }

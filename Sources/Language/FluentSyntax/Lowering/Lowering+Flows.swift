@@ -78,7 +78,7 @@ extension Lowering {
         let names = [left[0], right[0]].compactMap { self.flowName($0, &draft) }
         let key = self.lowerKey(left[1], of: kind.rawValue, named: ProcessorForm.keyOption, &options)
         let other = self.lowerKey(right[1], of: kind.rawValue, named: { ProcessorForm.rightKeyOption(0, $0) }, &options)
-        guard key == other, key.count > 0 else {
+        guard key == other else {
             let message = "the two sides of a join need keys of the same shape"
             let advice = "a single key on both sides, or the same number of keys in brackets"
             return self.refuseFlow(message, write: advice, at: right[1].range)

@@ -24,13 +24,14 @@ extension Lowering {
             self.checkJobOption(option, value, of: kind)
             options.append(JobForm.Option(name: option.name, value: value))
         }
-        if kind.isStream, !written.contains(where: { $0.name == "time" }) {
-            for option in options where ["input", "source"].contains(option.name) {
-                self.connectorCalls.noteUntimed(option.value)
-            }
-        }
         self.reportMissingOptions(written, name: items[1], of: kind)
         let processor = kind == .streamProcessor ? self.lowerClauses(parts.clauses, of: items, &options) : nil
+        if kind.isStream, !written.contains(where: { $0.name == "time" }) {
+            let use = processor.map { TimeUse($0) { name in options.first { $0.name == name }?.value } }
+            for option in options where ["input", "source"].contains(option.name) {
+                self.connectorCalls.noteUntimed(option.value, use: use ?? .required)
+            }
+        }
         return Expression(
             .defineJob(JobForm(kind: kind, name: name, options: options, processor: processor)),
             range: range

@@ -68,6 +68,7 @@ extension Lowering {
             if self.globals.actors.takes(name, asks ? 1 : 0) {
                 return asks || self.globals[name] == nil ? .message(name) : .either(name)
             }
+            if !asks, self.isInDefinition, Builtin(name: name)?.isReadByName == true { return .value }
             // A builtin cannot be sent as a value, so its name is treated as a message name.
             let isFunction = self.globals[name] == nil && Builtin(name: name) != nil
             return isFunction ? .message(name) : .value
@@ -96,30 +97,15 @@ extension Lowering {
         case nil: break
         }
         if ConnectorName(rawValue: name) != nil || StreamSetting(rawValue: name) != nil { return nil }
-        if let builtin = Builtin(name: name), self.isMessageName(builtin) { return nil }
-        return Builtin(name: name).map { builtin in
-            let signature = builtin.signature
-            // These builtins gained an optional argument in a later release. For backward compatibility, a form that
-            // passes that argument is still treated as a message.
-            if [.round, .sort, .sortBy, .setTimer].contains(builtin) { return count == signature.minimumCount }
-            return !builtin.optionNames.isEmpty || builtin.takesZone
-                || count >= signature.minimumCount && count <= signature.maximumCount ?? count
-        }
+        guard let builtin = Builtin(name: name) else { return nil }
+        // These calls are allowed only in some places, so a send cannot keep both readings of a name that is handled.
+        let isRestricted =
+            [.services, .http, .jobs].contains(builtin.handler) || builtin.handler == .operator && !builtin.isReadByName
+        if isRestricted, self.globals.actors.messages[name] != nil { return nil }
+        let signature = builtin.signature
+        return !builtin.optionNames.isEmpty || builtin.takesZone
+            || count >= signature.minimumCount && count <= signature.maximumCount ?? count
     }
-
-    /// Returns whether the builtin's name is treated as a message name, as it was before the builtin was added.
-    ///
-    /// Names from the language specification are an exception. Earlier releases rejected them as message names, so they
-    /// can be called like any other builtin.
-    private func isMessageName(_ builtin: Builtin) -> Bool {
-        guard builtin.isAddedAfterRelease else { return false }
-        return !Self.namesOfSpecification.contains(builtin.name)
-            || (builtin.handler == .services && self.globals.actors.messages[builtin.name] != nil)
-    }
-
-    private static let namesOfSpecification: Set<String> = [
-        "remote-call", "discover-service", "with-circuit-breaker", "increment!", "decrement!", "get-value", "add!",
-    ]
 
     /// Warns about a message that is probably a mistake.
     ///
@@ -127,18 +113,6 @@ extension Lowering {
     private mutating func checkMessage(_ name: String, _ count: Int, asks: Bool, at range: SourceRange) {
         let messages = self.globals.actors.messages
         guard let counts = messages[name] else {
-            // A program written for an earlier release cannot use services, and may legitimately send a message called
-            // `response`.
-            if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
-                builtin.handler == .http || builtin.handler == .pure || self.globals.definesServices
-            {
-                return self.diagnostics.warning(
-                    "unknown-message",
-                    "\(name) is treated as a message name here, so the builtin is not called",
-                    help: "to send its result, bind it first: (let ((value (\(name) …))) (! actor value))",
-                    at: range
-                )
-            }
             guard let nearest = NearestName.find(name, among: messages.keys) else { return }
             self.diagnostics.warning(
                 "unknown-message",

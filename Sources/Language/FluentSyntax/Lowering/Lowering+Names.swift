@@ -34,6 +34,7 @@ extension Lowering {
             return self.fail("not-a-value", message, help: "write \(form.usage)", at: range)
         }
         if let builtin = Builtin(name: name) {
+            if builtin.isReadByName { return Expression(.builtin(builtin, arguments: []), range: range) }
             if builtin.isMiddleware { return self.lowerMiddleware(builtin, [], range: range) }
             guard !builtin.repeatsCode, ![.withLock, .withCircuitBreaker, .consume, .fnil].contains(builtin) else {
                 let message = "\(name) must be called directly and cannot be passed as a value"

@@ -362,7 +362,9 @@ extension Lowering {
     private mutating func checkWindowAggregates(_ aggregates: [ProcessorForm.Aggregate], hasWindow: Bool) {
         if !hasWindow, let found = aggregates.first(where: { $0.function == .pane || $0.function == .accumulate }) {
             let message = "the aggregate \(found.function.rawValue) needs a window"
-            let help = "to aggregate all records, write (window (global-window) (group-by …))"
+            let help =
+                "to aggregate all records, write (window (global-window) (group-by …)), and give a source of files the "
+                + "option :time (lambda (_) 0)"
             self.diagnostics.error("malformed-form", message, help: help, at: found.range)
         } else if let first = aggregates.first, aggregates.allSatisfy({ $0.function == .pane }) {
             let message = "pane cannot be the only aggregate of a window"

@@ -30,24 +30,22 @@ extension Lowering {
             return self.diagnostics.error("time-unit", message, help: CalendarUnit.advice, at: unit.range)
         }
         guard arguments.count > 1, case .string(let text)? = arguments[1].constant else { return }
-        func report(_ severity: Diagnostic.Severity, _ problem: TimePattern.Problem) {
+        func diagnostic(_ problem: TimePattern.Problem) -> Diagnostic {
             let message = "the pattern \"\(String(decoding: text, as: UTF8.self))\" \(problem.message)"
-            self.diagnostics.add(
-                Diagnostic(severity, "time-pattern", message, help: problem.help, at: arguments[1].range)
-            )
+            return Diagnostic(.error, "time-pattern", message, help: problem.help, at: arguments[1].range)
         }
         do throws(TimePattern.Problem) {
             let pattern = try TimePattern(text)
             if builtin == .formatTime {
-                if let problem = pattern.confusedLetter { report(.warning, problem) }
+                if let problem = pattern.confusedLetter { self.mistakes.add(diagnostic(problem)) }
             } else if let problem = pattern.readingProblem {
-                report(.error, problem)
+                self.diagnostics.add(diagnostic(problem))
             } else if pattern.lacksYear {
                 let help = "add the year to the text and to the pattern: (parse-time (str \"2024 \" text) \"yyyy …\")"
-                report(.warning, TimePattern.Problem(message: "has no year, so its dates are in 1970", help: help))
+                self.mistakes.add(diagnostic(.init(message: "has no year, so its dates would be in 1970", help: help)))
             }
         } catch {
-            report(.error, error)
+            self.diagnostics.add(diagnostic(error))
         }
     }
 }

@@ -11,6 +11,8 @@ struct Lowering {
     let source: SourceFile
     let globals: GlobalTable
     var diagnostics = DiagnosticList()
+    /// The errors that leave a program with a meaning, so that they refuse a new program but not a stored one.
+    var mistakes = DiagnosticList()
     var scope = Scope()
     /// The names whose definitions were rejected.
     ///
@@ -22,6 +24,12 @@ struct Lowering {
     var namesBeingBound: [String] = []
     /// Whether a function with keyed state is being lowered.
     var isStateful = false
+    /// Whether the code being lowered is inside a `define`, whose callers decide what state it has.
+    var isInDefinition = false
+    /// The calls of `(emit record)` in such code.
+    var recordEmissions: Set<SourceRange> = []
+    /// Whether the program observes event time through a builtin.
+    var readsEventTime = false
     /// Whether the code being lowered is inside an actor definition.
     var isInActor = false
     /// The variable that `state` refers to in the clauses of a `receive`.
@@ -61,7 +69,9 @@ struct Lowering {
 
     private mutating func lowerTopLevel(_ form: SyntaxNode) -> Expression {
         guard case .list(let items) = form.kind, let head = items.first?.symbol else { return self.lower(form) }
-        if SpecialForm(rawValue: head) == .define { return self.lowerDefine(items, range: form.range) }
+        self.isInDefinition = SpecialForm(rawValue: head) == .define
+        defer { self.isInDefinition = false }
+        if self.isInDefinition { return self.lowerDefine(items, range: form.range) }
         if head == ImportBundler.formName, self.globals[head] == nil {
             return self.refuseImport(isTopLevel: true, at: form.range)
         }
@@ -74,7 +84,7 @@ struct Lowering {
 
     /// Returns the defining form with the given name, or nil if there is none or the program shadows it.
     func definingForm(_ name: String) -> DefiningForm? {
-        DefiningForm(rawValue: name).flatMap { $0.isReserved || self.globals[name] == nil ? $0 : nil }
+        DefiningForm(rawValue: name).flatMap { self.globals[name] == nil ? $0 : nil }
     }
 
     /// Lowers a form.

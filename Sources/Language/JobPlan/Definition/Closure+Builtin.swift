@@ -1,11 +1,11 @@
-import FluentSyntax
+package import FluentSyntax
 
 extension Closure {
     /// Creates a closure that wraps the given builtin.
     ///
     /// The closure has the fewest parameters that both the builtin and `parameterCounts` allow. The initialiser fails
     /// if there is no such count.
-    init?(calling builtin: Builtin, parameterCounts: ClosedRange<Int>, range: SourceRange) {
+    package init?(calling builtin: Builtin, parameterCounts: ClosedRange<Int>, range: SourceRange) {
         let signature = builtin.signature
         let fitting = parameterCounts.first { count in
             count >= signature.minimumCount && count <= signature.maximumCount ?? count

@@ -27,6 +27,10 @@ struct JobOptionReader {
         let map = self.closure("map", parameterCounts: 1...2, isRequired: true)
         let reduce = self.closure("reduce", parameterCounts: 2...2, isRequired: false)
         let combiner = self.combiner()
+        if case .builtin(let builtin)? = combiner, let reduce {
+            let whole = Inliner.inlined(reduce, role: "reduce", in: Inliner.Context()).closure
+            if let problem = whole.lambda.contradiction(of: builtin) { self.problems.append(problem) }
+        }
         var settings = JobDefinition.Settings()
         settings.valueOrder = self.valueOrder()
         settings.partitions = self.partitions()

@@ -54,11 +54,12 @@ extension FieldCheck {
         self.job = JobForm(kind: .streamProcessor, name: job.name, options: options, processor: nil)
     }
 
-    private func sourceRecords() -> Records {
+    private mutating func sourceRecords() -> Records {
         let (source, format) = (self.option("source"), self.option("format"))
         if let (call, format) = self.known.input(source, format: format, standard: .json, of: self.job),
             let sample = self.sampler?.sample(call, format)
         {
+            self.isEndless = self.isEndless || call.traits.contains(.unbounded)
             return Records(shape: sample.shape, resources: [sample.resource])
         }
         return Records(shape: FieldShape(ofRecordsFrom: source, format: format, isStream: true, self.known.definitions))
@@ -78,6 +79,7 @@ extension FieldCheck {
     ) -> Records {
         for index in 0..<key.count {
             let options = [ProcessorForm.keyOption(index), ProcessorForm.rightKeyOption(0, index)]
+            for option in options { self.noteKey(self.option(option)) }
             let shapes = [self.shape(ofOption: options[0], in: left), self.shape(ofOption: options[1], in: right)]
             guard let text = shapes.firstIndex(of: .text), shapes[1 - text] == .number,
                 let textKey = self.option(options[text]), let numberKey = self.option(options[1 - text])
@@ -88,7 +90,8 @@ extension FieldCheck {
                 "the \(sides[text]) key \(Self.text(textKey)) is text and the \(sides[1 - text]) key "
                     + "\(Self.text(numberKey)) is a number, so no records match in this \(kind.rawValue)",
                 help: "read a CSV source with :types 'infer, or use a function that calls parse-int as the key",
-                at: textKey.range
+                at: textKey.range,
+                isError: true
             )
         }
         if kind == .semi || kind == .anti { return left }

@@ -1,20 +1,17 @@
 package import FluentSyntax
 
 extension Program {
-    /// Returns warnings for jobs that use text as a number, access a list by field name, or read a missing field.
+    /// Returns diagnostics for jobs that use text as a number, access a list by field name, or read a missing field.
     ///
-    /// Only definite mistakes are reported. CSV fields are assumed to be text. Other records are assumed to resemble
-    /// the records that `sampler` reads. `parameters` contains the command-line parameters.
+    /// A mistake that would change a result silently is an error. One on which the job will fail is a warning, like a
+    /// field that may be optional. CSV fields are assumed to be text. Other records are assumed to resemble the records
+    /// that `sampler` reads. `parameters` contains the command-line parameters.
     package func mistakenFields(
         sampling sampler: (any RecordSampling)? = nil,
         parameters: [String: String] = [:]
     ) -> [Diagnostic] {
-        var definitions: [String: Expression] = [:]
-        for form in self.forms {
-            if case .define(let name, let value) = form.kind { definitions[name] = value }
-        }
-        return self.forms.flatMap { form -> [Diagnostic] in
-            guard case .defineJob(let job) = form.kind else { return [] }
+        let definitions = self.definitions
+        return self.jobs.flatMap { job -> [Diagnostic] in
             var check = FieldCheck(job, KnownValues(definitions: definitions, parameters: parameters), sampler)
             if let dataflow = job.dataflow { check.visit(dataflow) } else { check.visitJob() }
             return check.diagnostics
@@ -33,6 +30,16 @@ struct FieldCheck {
     ///
     /// This is empty if the fields are determined by a processing step instead.
     var resources: [String] = []
+
+    /// Whether a source never ends, so that its sample may not be the first records that the stream reads.
+    var isEndless = false
+
+    /// Whether a filter or a condition has been visited, after which a field may belong to records that are rare.
+    private var isSelective = false
+
+    /// The places of the keys that every record must have, and of the values that have a fallback for nil.
+    private var keys: Set<SourceRange> = []
+    private var guarded: Set<SourceRange> = []
     var shapes: [Variable: FieldShape] = [:]
     private var emitted: [FieldShape] = []
     private(set) var diagnostics: [Diagnostic] = []
@@ -79,7 +86,7 @@ struct FieldCheck {
             let (call, format) = self.known.input(source, format: format, of: self.job), format == .json,
             let sample = sampler.sample(call, format)
         {
-            self.resources = [sample.resource]
+            (self.resources, self.isEndless) = ([sample.resource], call.traits.contains(.unbounded))
             return sample.shape
         }
         return FieldShape(
@@ -111,7 +118,8 @@ struct FieldCheck {
             }
             _ = self.shape(of: self.option(ProcessorForm.stepOption(index)), calledWith: record)
             switch step {
-            case .filter, .side: break
+            case .filter: self.isSelective = true
+            case .side: break
             case .enrich:
                 let name = self.option(ProcessorForm.asOption(index))
                 record = name == nil ? .unknown : record.adding(field: name?.constant?.optionText)
@@ -120,6 +128,7 @@ struct FieldCheck {
         }
         if stages.contains(where: { ![.keyBy, .deduplicate].contains($0.kind) }) { record = .unknown }
         for index in 0..<processor.keyCount {
+            self.noteKey(self.option(ProcessorForm.keyOption(index)))
             _ = self.shape(of: self.option(ProcessorForm.keyOption(index)), calledWith: record)
         }
         for (index, aggregate) in processor.aggregates.enumerated() {
@@ -135,6 +144,10 @@ struct FieldCheck {
             if let total, shape == .text { self.checkTotal(total, of: .texts, at: input.range) }
         }
         return record
+    }
+
+    mutating func noteKey(_ key: Expression?) {
+        if let key, !self.isSelective { self.keys.insert(key.range) }
     }
 
     /// Returns the shape of the result of applying a field accessor or function to a record.
@@ -165,8 +178,12 @@ struct FieldCheck {
             return self.shape(of: body)
         case .if(let condition, let then, let otherwise):
             _ = self.shape(of: condition)
+            self.isSelective = true
             return .common([self.shape(of: then), self.shape(of: otherwise)])
-        case .and(let terms), .or(let terms): return .common(terms.map { self.shape(of: $0) })
+        case .and(let terms), .or(let terms):
+            self.isSelective = true
+            if case .or = expression.kind { self.guarded.formUnion(terms.map(\.range)) }
+            return .common(terms.map { self.shape(of: $0) })
         case .sequence(let forms): return forms.map { self.shape(of: $0) }.last ?? .unknown
         case .forEach(let variable, let sequence, let body, _):
             self.shapes[variable] = self.shape(of: sequence).element
@@ -174,6 +191,7 @@ struct FieldCheck {
             return .unknown
         case .match(let subject, let clauses):
             let shape = self.shape(of: subject)
+            self.isSelective = true
             for clause in clauses {
                 self.bind(clause.pattern, to: shape)
                 _ = self.shape(of: clause.body)
@@ -217,10 +235,13 @@ struct FieldCheck {
             _ = self.shape(of: function.body)
             return builtin.shape(for: [.unknown, sequence])
         }
+        if builtin == .emit { self.noteKey(arguments[0]) }
+        if builtin == .isNil { self.guarded.insert(arguments[0].range) }
         let found = arguments.map { self.shape(of: $0) }
         switch builtin {
+        case .parseInt where found.count == 2, .parseFloat where found.count == 2: return .common([.number, found[1]])
         case .emit: self.emitted.append(found[1])
-        case .lookup: return self.shape(ofRowsOf: arguments[0])
+        case .lookup: return found.count > 2 ? .unknown : self.shape(ofRowsOf: arguments[0])
         case .get where found[0] == .texts: if self.checkName(arguments[1]) { return .unknown }
         case .getIn where found[0] == .texts:
             if let first = arguments[1].elements?.first { _ = self.checkName(first.value) }
@@ -244,7 +265,7 @@ struct FieldCheck {
 
     // MARK: Diagnostics
 
-    /// Returns the shape of the field at the given path, and warns if no sampled record has that field.
+    /// Returns the shape of the field at the given path, and reports it if no sampled record has that field.
     private mutating func field(
         at keys: [Expression],
         of record: FieldShape,
@@ -282,17 +303,21 @@ struct FieldCheck {
     {
         let place = path.isEmpty ? "" : " in '\(path.joined(separator: "."))'"
         let nearest = Self.nearest(to: name, among: names).map { "did you mean '\($0)'? " } ?? ""
+        let isGuarded = self.guarded.contains(range)
         guard !self.resources.isEmpty else {
             let message = "the records of this flow have no field '\(name)'\(place)"
             let help = "\(nearest)Their fields are \(names.joined(separator: ", "))"
-            return self.report("unknown-field", message, help: help, at: range)
+            return self.report("unknown-field", message, help: help, at: range, isError: !isGuarded)
         }
+        // A stream judges an endless source itself, because only it knows whether it has written any output.
+        let isMistake = name.respelling(among: names) != nil || self.keys.contains(range)
         let resources = self.resources.map { "'\($0)'" }.joined(separator: " or ")
         self.report(
             "unknown-field",
             "none of the first records of \(resources) has a field '\(name)'\(place)",
             help: "\(nearest)If the field is optional, give it a default: (get … :\(name) nil)",
-            at: range
+            at: range,
+            isError: isMistake && !isGuarded && !self.isEndless
         )
     }
 
@@ -319,12 +344,13 @@ struct FieldCheck {
                 "text-as-number",
                 "\(text) is text, \(fault)",
                 help: "write (parse-int \(text)) or (parse-float \(text))",
-                at: argument.range
+                at: argument.range,
+                isError: [.equal, .notEqual].contains(builtin) && !argument.hasDefault
             )
         }
     }
 
-    /// Warns about a number that is compared with a string literal, which it can never equal.
+    /// Reports a number that is compared with a string literal, which it can never equal.
     private mutating func checkTexts(_ arguments: [Expression], _ found: [FieldShape]) {
         guard let written = arguments.lazy.compactMap({ $0.constant?.optionText }).first else { return }
         for (argument, shape) in zip(arguments, found) where shape == .number && argument.constant == nil {
@@ -333,7 +359,8 @@ struct FieldCheck {
                 "number-as-text",
                 "\(Self.text(argument)) is a number, which never equals a string",
                 help: isNumber ? "write \(written) without quotes" : "compare it with a number",
-                at: argument.range
+                at: argument.range,
+                isError: !argument.hasDefault
             )
         }
     }
@@ -365,11 +392,12 @@ struct FieldCheck {
         )
     }
 
-    mutating func report(_ code: String, _ message: String, help: String, at range: SourceRange) {
+    mutating func report(_ code: String, _ message: String, help: String, at range: SourceRange, isError: Bool = false)
+    {
         // A function may be used twice, and a field may be read in several places.
         let isKnown = self.diagnostics.contains { $0.code == code && ($0.range == range || $0.message == message) }
         guard !isKnown else { return }
-        self.diagnostics.append(Diagnostic(.warning, code, message, help: help, at: range))
+        self.diagnostics.append(Diagnostic(isError ? .error : .warning, code, message, help: help, at: range))
     }
 
     private static let textLimit = 60
@@ -377,5 +405,13 @@ struct FieldCheck {
     static func text(_ expression: Expression) -> String {
         let text = ExpressionPrinter().text(expression)
         return text.count <= Self.textLimit ? text : "…"
+    }
+}
+
+extension Expression {
+    /// Whether the expression reads a part of a collection with a default, which may have another type.
+    fileprivate var hasDefault: Bool {
+        guard case .builtin(let builtin, let arguments) = self.kind else { return false }
+        return [.get, .getIn, .nth].contains(builtin) && arguments.count == 3
     }
 }

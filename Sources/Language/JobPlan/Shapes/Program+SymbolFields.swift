@@ -1,17 +1,19 @@
 package import FluentSyntax
 
 extension Program {
-    /// The warnings for lookups such as `(get record 'user)`, which use a symbol and so never match a field name.
+    /// The diagnostics for lookups such as `(get record 'user)`, which use a symbol and so never match a field name.
     ///
-    /// Maps may have symbol keys, so there is no warning for a symbol that also occurs elsewhere in the program.
+    /// Maps may have symbol keys, so a symbol that also occurs elsewhere in the program is not reported. It is an error
+    /// in a program with jobs, unless the store could supply such a map.
     package var symbolsAsFields: [Diagnostic] {
         var finder = SymbolFinder()
         for form in self.forms { finder.visitForm(form) }
         guard !finder.makesSymbols else { return [] }
+        let severity: Diagnostic.Severity = self.jobs.isEmpty || self.keepsData ? .warning : .error
         return finder.reads.filter { !finder.others.contains($0.symbol) }.map { read in
             let name = read.symbol.hasSuffix("'") ? String(read.symbol.dropLast()) : read.symbol
             return Diagnostic(
-                .warning,
+                severity,
                 "symbol-as-field",
                 "'\(read.symbol) is a symbol, so it never matches a field name",
                 help: "did you mean :\(name) or \"\(name)\"?",

@@ -61,14 +61,14 @@ extension WindowSpecification {
     /// Creates the specification of a `tumbling-window` whose arguments have been validated.
     init?(tumbling call: ConnectorCall) {
         guard let value = call.arguments.first else { return nil }
-        let offset = call.option("offset").flatMap { TimeSpan.milliseconds(of: $0) } ?? 0
+        let offset = call.option("offset").flatMap { TimeSpan.offsetMilliseconds(of: $0) } ?? 0
         let zone = call.option("zone")?.optionText
         if let months = TimeSpan.months(of: value) {
             self = .clock(ClockWindow(length: .months(months), offset: offset, zone: zone ?? "UTC"))
             return
         }
         guard let size = TimeSpan.milliseconds(of: value) else { return nil }
-        let moved = offset + (TimeSpan.isInWeeks(value) ? Self.firstMonday : 0)
+        let moved = size + offset + (TimeSpan.isInWeeks(value) ? Self.firstMonday : 0)
         self =
             if let zone { .clock(ClockWindow(length: .span(size), offset: moved % size, zone: zone)) } else {
                 .tumbling(size: size, offset: moved % size)

@@ -92,7 +92,7 @@ struct ColumnPlacement {
                 WindowAggregate.Function(call.kind),
                 column: column,
                 input: call.input?.canonicalText,
-                skipsNil: false,
+                skipsNil: call.kind != .count,
                 range: call.range
             )
         }

@@ -49,6 +49,7 @@ package struct StepProbe: Sendable {
 
     /// The `:time` function as a parameter name and a body, or nil if there is none.
     package let time: (parameter: String, body: String)?
+    package let timeRange: SourceRange?
 
     /// The names of the ``fields`` that are read only after a union, so that any of its inputs may supply them.
     package private(set) var sharedFields: Set<String> = []
@@ -74,6 +75,7 @@ package struct StepProbe: Sendable {
         self.timeFields = times.prefix(Self.fieldLimit).map(\.name)
         self.uses = FieldUses(inlined.map { [WholeMap($0), map] } ?? [map])
         self.time = time?.printedParts
+        self.timeRange = time?.lambda.range
         self.steps = trace?.steps ?? [Step(name: ":map", range: map.closure.lambda.range, drops: true)]
         guard let function = trace?.function, self.steps.count(where: \.drops) > 1,
             !function.uses({ !$0.effects.isDisjoint(with: [.writes, .emits]) }, [])
@@ -82,6 +84,15 @@ package struct StepProbe: Sendable {
             return
         }
         self.trace = Inliner.inlined(function, role: "map", in: Inliner.Context(parameters: parameters)).closure
+    }
+
+    /// The indices of the ``fields`` for whose absence the program has no fallback.
+    package var requiredFields: [Int] {
+        self.fields.indices.filter { index in
+            let name = self.fields[index].name
+            return !self.uses.guarded.contains(name) && self.uses.alternatives[name, default: []].isEmpty
+                && !self.sharedFields.contains(name)
+        }
     }
 
     /// Adapts the probe to an input of a union, where `own` is the function of the steps that precede the union.

@@ -27,12 +27,13 @@ extension JobOptionReader {
     private mutating func nilKeyPolicy(of stage: ProcessorForm.Stage, at index: Int) -> NilKeyPolicy {
         guard stage.kind == .deduplicate || stage.kind == .join else { return .match }
         let option = ProcessorForm.stageOption(index, "nil-key")
-        guard let value = self.values[option], value != .nil else { return .report }
+        let standard: NilKeyPolicy = stage.kind == .join ? .drop : .pass
+        guard let value = self.values[option], value != .nil else { return standard }
         let policies: [String: NilKeyPolicy] = ["match": .match, "pass": .pass, "drop": .drop]
         if let policy = value.optionText.flatMap({ policies[$0] }) { return policy }
         let message = ":nil-key must be 'pass, 'drop or 'match, not \(value.sourceText)"
         self.report("option-value", message, help: "write :nil-key 'pass", option: option)
-        return .report
+        return standard
     }
 
     private mutating func operation(of stage: ProcessorForm.Stage, at index: Int) -> StreamStage.Operation? {

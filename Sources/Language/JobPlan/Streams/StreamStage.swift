@@ -77,14 +77,13 @@ package struct StreamStage: Sendable {
 /// The value of `:nil-key`, which determines how `deduplicate` and `join` treat a record whose key is nil or contains
 /// nil.
 package enum NilKeyPolicy: Sendable {
-    /// The default, which behaves like ``match`` but also counts and reports the records.
-    case report
     /// Nil is treated like any other key.
     case match
     /// The record is forwarded without being matched against other records.
     ///
-    /// A join calls its function with nil for the other side.
+    /// A join calls its function with nil for the other side. This is the default of `deduplicate`.
     case pass
+    /// The default of `join`, which writes only matches.
     case drop
 }
 

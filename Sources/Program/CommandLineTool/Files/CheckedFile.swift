@@ -73,8 +73,7 @@ struct CheckedFile: Sendable {
         // A program that is submitted may read a bucket that only the nodes can reach.
         let sampler = SourceSampler(ConnectorCatalog(defaults: defaults ?? [:]), readsRemoteFiles: readsRemoteFiles)
         let mistakes =
-            program.silentFunctions + program.symbolsAsFields
-            + program.mistakenFields(sampling: sampler, parameters: parameters)
+            program.mistakes + program.mistakenFields(sampling: sampler, parameters: parameters)
             + ProgramTimeZones.problems(in: program)
         let diagnostics = (checked.diagnostics + mistakes).sorted { $0.range.start < $1.range.start }
         return CheckedProgram(program: program, diagnostics: diagnostics)

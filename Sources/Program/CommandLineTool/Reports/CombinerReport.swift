@@ -9,7 +9,7 @@ struct CombinerReport: Sendable {
     enum Outcome: Sendable {
         /// The job has no combiner.
         case absent
-        /// The combiner is a builtin that is known to be correct, so it needs no testing.
+        /// The combiner is a builtin that the reduce function only repeats, so it needs no testing.
         case known(Builtin)
         /// The combiner is `first` or `last`, which is correct only if it does not matter which value is kept.
         case arbitrary(Builtin)

@@ -80,8 +80,8 @@ extension DistributedJob {
     }
 
     private func receive(_ message: WorkerMessage, from worker: WorkerID) {
-        if let conflict = self.ends.work.warnings?.layouts.conflict {
-            return self.drop(worker, because: "cannot write the output: \(conflict)", cause: .permanent)
+        if let conflict = self.ends.work.warnings?.conflict {
+            return self.drop(worker, because: "cannot continue: \(conflict)", cause: .permanent)
         }
         if case .piece(let piece) = message { return self.keep(piece, from: worker) }
         let isRight = self.state.withLock { $0.take(message, from: worker) }

@@ -10,7 +10,7 @@ internal import SimulationSwitch
 internal import Storage
 internal import WorkerService
 
-/// The one-time warnings about suspicious event times and keys in a stream's records.
+/// The one-time warnings about suspicious event times and fields in a stream's records.
 extension StreamJob {
     /// Logs the warnings that have not been logged yet.
     func reportFindings() {
@@ -18,9 +18,6 @@ extension StreamJob {
             ($0.worker == nil, $0.failure != nil, $0.monitor.firstRecordAt)
         }
         let (now, isBounded) = (self.now, self.endpoints.sources.areBounded)
-        // A bounded stream warns at its end, when the counts are final.
-        let hasNilKeys: Bool = self.counters.operatorFindings.contains { $0.nilKeyCount > 0 }
-        if hasNilKeys, hasEnded || !isBounded { self.warnings.logOnce(.nilKeys, self.flowDiagnosis.nilKeys) }
         let hasWaited = !isBounded && now - (firstRecordAt ?? now) >= Self.missingFieldMilliseconds
         if !hasFailed, hasEnded || hasWaited { self.warnings.logOnce(.missingFields, self.missingFields?.text) }
         // Check the time unit first, because a wrong unit can also make event times appear to be in the future.
@@ -35,7 +32,7 @@ extension StreamJob {
             graph: self.stream.graph,
             source: self.source,
             expectedFields: { self.stream.external?.expectedFields(of: $0) ?? [] },
-            findings: self.counters.operatorFindings.map { ($0.takenCount, $0.nilKeyCount, $0.steps) },
+            findings: self.counters.operatorFindings.map { ($0.takenCount, $0.steps) },
             rejectedCount: self.counters.rejectedRecords,
             isBounded: self.endpoints.sources.areBounded
         )
@@ -77,8 +74,7 @@ extension StreamJob {
         if self.counters.inputRecords > 0 {
             let missing = self.missingFields
             if let missing, missing.severity != .note { manifest.warnings.append(missing) }
-            let texts = [self.keyProblems(self.flowDiagnosis), self.unitText].compactMap(\.self)
-            manifest.warnings += texts.map { HealthWarning(.mismatch, .problem, $0) }
+            if let text = self.unitText { manifest.warnings.append(HealthWarning(.mismatch, .problem, text)) }
             hasSeenFields =
                 missing == nil && self.counters.inputRecords > self.counters.rejectedRecords || hasSeenFields
         } else {
@@ -89,12 +85,6 @@ extension StreamJob {
 
     /// The time after the first record within which an optional field can occur without a warning.
     private static let missingFieldMilliseconds: Int64 = 5_000
-
-    /// Returns a description of the nil keys, and of the join keys that cannot match because of their types.
-    func keyProblems(_ flow: FlowDiagnosis<StepFlow>) -> String? {
-        let texts = [self.stream.warnings?.mismatchedKeys, flow.nilKeys].compactMap(\.self)
-        return texts.isEmpty ? nil : texts.joined(separator: "; ")
-    }
 
     var unitText: String? {
         guard let time = self.counters.operatorFindings.first?.oddTime, let unit = TimeUnit(seemingOf: time) else {

@@ -69,7 +69,7 @@ extension StreamJob {
                 fail: { self.fail($0) },
                 note: { [note = distribution.note] in
                     if self.stream.warnings?.accept(note: $0) != true { note($0) }
-                    guard let conflict = self.stream.warnings?.layouts.conflict else { return }
+                    guard let conflict = self.stream.warnings?.conflict else { return }
                     self.fail(JobFailure(ConnectorError(.user, retry: .never, conflict)))
                 },
                 warn: { [warnings = self.warnings] in warnings.report($0) }

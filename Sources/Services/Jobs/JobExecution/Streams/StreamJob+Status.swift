@@ -101,7 +101,7 @@ extension StreamJob {
         let flow = self.flowDiagnosis
         status.droppingOperator = flow.droppingOperator
         if let missing = self.missingFields, missing.severity == .problem { status.missingFields = missing.text }
-        (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
+        status.eventTimeHint = self.unitText
         status.slowFunction = self.stream.warnings.profile.finding { self.source }
         status.uptime = now
         guard self.options.store != nil else { return status }

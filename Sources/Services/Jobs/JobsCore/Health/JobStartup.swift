@@ -21,7 +21,8 @@ package struct JobStartup: Codable, Hashable, Sendable {
         let starting = streams.filter(\.isStarting)
         guard let first = starting.first(where: { $0.warning != nil }) ?? starting.first else { return nil }
         let reason = "\(first.job): \(first.warning ?? "it has not connected to its source yet")"
-        self.init(reason, isDeployed: starting.allSatisfy { $0.warning != nil && $0.state == "created" })
+        let isDeployed = starting.allSatisfy { $0.warning != nil && $0.state == "created" && $0.missingInput == nil }
+        self.init(reason, isDeployed: isDeployed)
     }
 
 }

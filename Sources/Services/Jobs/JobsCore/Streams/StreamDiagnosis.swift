@@ -140,7 +140,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     }
 
     private static func findings(_ status: StreamStatus) -> [Verdict] {
-        let texts = [status.missingFields, status.eventTimeHint, status.nilKeys, status.retractionProblem]
+        let texts = [status.missingFields, status.eventTimeHint, status.retractionProblem]
         var findings = texts.compactMap(\.self).map { Verdict.finding(HealthWarning(.mismatch, .problem, $0)) }
         // Workers of earlier releases have no list of warnings.
         if let text = status.changedDefinitions, !status.warnings.contains(where: \.isAboutDefinitions) {

@@ -43,6 +43,9 @@ package struct StreamStatus: Hashable, Sendable {
     package var eventTimeHint: String?
     package var nilKeys: String?
 
+    /// The input that a starting stream waits for, and without which it will soon fail.
+    package var missingInput: String?
+
     /// The warnings that the stream has collected, as opposed to those that are derived from its metrics.
     package var warnings: [HealthWarning] = []
 
@@ -197,7 +200,7 @@ package struct StreamStatus: Hashable, Sendable {
         ("delivery-problem", \.deliveryProblem), ("restart-problem", \.restartProblem),
         ("retry-problem", \.retryProblem),
         ("late-cause", \.lateCause),
-        ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
+        ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("missing-input", \.missingInput),
         ("changed-definitions", \.changedDefinitions), ("slow-function", \.slowFunction),
     ]
 

@@ -5,10 +5,7 @@ internal import WireFormat
 /// Diagnostic statistics that an operator's subtasks collect about their records, for `weir why`.
 package struct OperatorFindings: Hashable, Sendable {
     /// The number of records that a keyed stage has received.
-    ///
-    /// `nilKeyCount` is the number of those records that had a nil key and warrant a warning.
     package var takenCount: Int64 = 0
-    package var nilKeyCount: Int64 = 0
 
     /// Record counts for the steps that follow the source or the keyed stage.
     package var steps = StepFlow()
@@ -21,7 +18,6 @@ package struct OperatorFindings: Hashable, Sendable {
 
     mutating func add(_ other: OperatorFindings) {
         self.takenCount &+= other.takenCount
-        self.nilKeyCount &+= other.nilKeyCount
         self.counts.add(other.counts)
         self.steps.add(other.steps)
         self.oddTime = self.oddTime ?? other.oddTime
@@ -30,7 +26,8 @@ package struct OperatorFindings: Hashable, Sendable {
 
 extension OperatorFindings {
     func write(to writer: inout MessageWriter) {
-        for count in [self.takenCount, self.nilKeyCount, self.steps.received, self.steps.passed, self.steps.examined] {
+        // The second field of the message is unused.
+        for count in [self.takenCount, 0, self.steps.received, self.steps.passed, self.steps.examined] {
             writer.write(count)
         }
         writer.write(self.steps.seenFields)
@@ -41,7 +38,7 @@ extension OperatorFindings {
 
     init(from reader: inout MessageReader) throws(MessageError) {
         self.takenCount = try reader.read()
-        self.nilKeyCount = try reader.read()
+        let _: Int64 = try reader.read()
         self.steps.received = try reader.read()
         self.steps.passed = try reader.read()
         self.steps.examined = try reader.read()

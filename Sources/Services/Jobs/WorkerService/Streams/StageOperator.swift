@@ -230,7 +230,6 @@ struct KeyedOperator: StageOperator, ~Copyable {
     var metrics: StageMetrics {
         var findings = OperatorFindings()
         findings.takenCount = Int64(self.stage.takenCount)
-        findings.nilKeyCount = Int64(self.stage.nilKeyCount)
         findings.steps = self.output.flow
         let store = self.stage.storeMetrics
         let filtered = self.stage.duplicateCount + self.stage.filteredCount

@@ -5,6 +5,7 @@ internal import JobsCore
 internal import MemoryShare
 internal import ObjectStorage
 internal import Platform
+internal import Storage
 
 /// Methods that create the inputs and outputs connecting a stream's subtasks.
 extension StreamWorker {
@@ -84,7 +85,10 @@ extension StreamWorker {
             let content = self.stream.content(ofSide: side)
             try outlets.add(.side(sides[side].name), to: sides[side].sink, block, content, number: index)
         }
-        return MapSourceStage(stage)
+        // A resumed stream may have written output, unless its checkpoint is from before the first record.
+        let isNew = self.begin.state.map { $0.manifest.counts?.values.allSatisfy { $0["received"] ?? 0 == 0 } == true }
+        guard isNew ?? true else { return MapSourceStage(stage) }
+        return MapSourceStage(stage) { [counters = self.counters] in counters.outputRecords + counters.firings == 0 }
     }
 
     func makeFeed(

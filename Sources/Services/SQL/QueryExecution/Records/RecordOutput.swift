@@ -2,6 +2,7 @@ internal import Columns
 internal import Engine
 internal import FluentSyntax
 internal import JobPlan
+internal import Synchronization
 
 /// A value computed from a record, together with the column encoding in which it is passed to the next operator.
 struct RecordOutput: Sendable {
@@ -45,12 +46,16 @@ struct RecordOutput: Sendable {
     /// The type check that the value takes part in, if it is an element of a join key.
     var joinKey: (check: JoinKeyCheck, element: Int, isRight: Bool)?
 
+    /// The strings that have been compared, if the value is the input of `min` or `max`.
+    private let texts: ComparedTexts?
+
     static let wideInteger = SQLType.decimal(precision: SQLType.precisionLimit, scale: 0)
 
     init(_ value: RecordValue, _ encoding: Encoding, for operation: String) {
         self.value = value
         self.encoding = encoding
         self.operation = operation
+        self.texts = if case .extreme = encoding { ComparedTexts() } else { nil }
     }
 
     var fields: [Field] {
@@ -64,7 +69,12 @@ struct RecordOutput: Sendable {
     }
 
     func append(_ value: Value, to rows: RowBuilder) throws(EvaluationError) {
-        if let key = self.joinKey { key.check.observe(value, element: key.element, isRight: key.isRight) }
+        if let key = self.joinKey {
+            try key.check.observe(value, element: key.element, isRight: key.isRight, at: self.value.range)
+        }
+        if let texts = self.texts, value.has(.string) {
+            do { try texts.add(value, to: self.operation) } catch { throw EvaluationError(error, at: self.value.range) }
+        }
         let isRight: Bool
         do { isRight = try self.encode(value, to: rows) } catch {
             throw EvaluationError(error, operation: self.operation, at: self.value.range)
@@ -134,6 +144,20 @@ struct RecordOutput: Sendable {
         }
         if value.has(.float) { rows.append(word: value.bits) } else { rows.appendNull() }
         return true
+    }
+}
+
+/// A check that a `min` or `max` does not compare numbers of different lengths as strings, in any of its groups.
+///
+/// Isolation: any thread.
+private final class ComparedTexts: Sendable {
+    private let bits = Atomic<UInt32>(0)
+
+    func add(_ text: Value, to operation: String) throws(EvaluationError.Code) {
+        let (own, known) = (TextWidths(text.text).bits, self.bits.load(ordering: .relaxed))
+        guard own != 0, own != known || own.nonzeroBitCount > 1 else { return }
+        let earlier = self.bits.bitwiseOr(own, ordering: .relaxed).oldValue
+        if earlier != 0 { try TextWidths(bits: earlier | own).check(text, of: operation) }
     }
 }
 

@@ -25,7 +25,9 @@ extension UserFunction {
             return QueryError(problem.code, message, help: problem.help, at: range)
         }
         let checked = Frontend.check(source)
-        if let problem = checked.diagnostics.first(where: { $0.severity == .error }) { throw refusal(problem) }
+        if checked.program == nil, let problem = checked.diagnostics.first(where: { $0.severity == .error }) {
+            throw refusal(problem)
+        }
         let names = definition.parameters.map(\.name)
         guard let forms = checked.program?.forms, forms.count == 1, case .lambda(let lambda) = forms[0].kind,
             lambda.parameters.count == names.count

@@ -20,7 +20,7 @@ package protocol SampledFlow {
 
 /// A diagnosis of why records do not reach a stream's output, based on the counters of its operators.
 package struct FlowDiagnosis<Flow: SampledFlow> {
-    package typealias Findings = (takenCount: Int64, nilKeyCount: Int64, steps: Flow)
+    package typealias Findings = (takenCount: Int64, steps: Flow)
 
     private let graph: StreamGraph
     private let source: SourceFile
@@ -202,23 +202,6 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
         let isAbbreviated = columns.contains { column in names.contains { $0.hasPrefix(column.lowercased()) } }
         return isAbbreviated || !Flow.suggestion(for: columns, examples: undeclared).isEmpty
             ? .problem : .warning
-    }
-
-    /// A description of the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
-    package var nilKeys: String? {
-        let texts = zip(self.graph.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
-            guard found.nilKeyCount > 0, let name = Self.name(of: stage.keyed?.operation) else { return nil }
-            let isJoin = if case .join = stage.keyed?.operation { true } else { false }
-            return
-                "\(Self.records(found.nilKeyCount)) had nil in the key of the \(name) on line "
-                + "\(self.line(stage.range)), "
-                + (isJoin
-                    ? "which joins such records with each other"
-                    : "which treats such records as duplicates of each other")
-                + "; set :nil-key to 'pass to emit them unmatched, 'drop to drop them, or 'match if nil is a valid "
-                + "key"
-        }
-        return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }
 
     private static func name(of operation: StreamStage.Operation?) -> String? {

@@ -3,7 +3,7 @@ internal import CoreTypes
 /// The warnings that one run of a stream keeps for its status, and the choice of those that it logs.
 package struct WarningHistory: Sendable {
     /// A subject about which a run warns only once.
-    package enum Topic: Sendable { case eventTimes, nilKeys, missingFields, lateRecords, newPartition, unevenFiles }
+    package enum Topic: Sendable { case eventTimes, missingFields, lateRecords, newPartition, unevenFiles }
 
     /// The number of warnings of one kind, beyond which the oldest is dropped.
     private static let kindLimit = 4

@@ -1,0 +1,59 @@
+package import FluentSyntax
+
+/// The lengths of the integer parts of the strings that spell numbers, among the values of a `min` or `max`.
+///
+/// Such strings are ordered like their numbers if they all have one length and no sign, as years and postal codes do.
+package struct TextWidths: BitwiseCopyable, Sendable {
+    /// One bit for each length.
+    package var bits: UInt32 = 0
+
+    /// The bits of a number with a sign, a space or an exponent, which conflicts with every other number.
+    private static let irregular: UInt32 = 3 << 30
+    private static let widthLimit = 29
+    private static let shownBytes = 40
+
+    package init(bits: UInt32 = 0) { self.bits = bits }
+
+    /// Creates the set for one string, which is empty unless the string spells a number.
+    package init(_ text: Bytes) {
+        var index = 0
+        func take(_ first: Unicode.Scalar, _ second: Unicode.Scalar) -> Bool {
+            guard index < text.count, text[index] == UInt8(ascii: first) || text[index] == UInt8(ascii: second) else {
+                return false
+            }
+            index += 1
+            return true
+        }
+        func takeDigits() -> Int {
+            let start = index
+            while index < text.count, text[index] &- UInt8(ascii: "0") < 10 { index += 1 }
+            return index - start
+        }
+        while take(" ", "\t") {}
+        _ = take("-", "+")
+        var isRegular = index == 0
+        let width = takeDigits()
+        guard width + (take(".", ".") ? takeDigits() : 0) > 0 else { return }
+        if take("e", "E") {
+            _ = take("-", "+")
+            guard takeDigits() > 0 else { return }
+            isRegular = false
+        }
+        while take(" ", "\t") {}
+        guard index == text.count else { return }
+        self.bits = isRegular ? 1 << min(width, Self.widthLimit) : Self.irregular
+    }
+
+    package var areMixed: Bool { self.bits.nonzeroBitCount > 1 }
+
+    /// Throws if the extreme of several strings spells a number, and another could be the extreme of their numbers.
+    @inline(never)
+    package func check(_ extreme: Value, of operation: String) throws(EvaluationError.Code) {
+        guard self.areMixed, extreme.has(.string), TextWidths(extreme.text).bits != 0 else { return }
+        let shown = extreme.text.slice(0, min(extreme.text.count, Self.shownBytes)).string
+        throw .mistake(
+            "\(operation) compares strings that spell numbers of different lengths, such as \"\(shown)\"; as strings, "
+                + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
+        )
+    }
+}
