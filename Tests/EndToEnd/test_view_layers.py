@@ -4,6 +4,7 @@ import concurrent.futures
 import datetime
 import json
 import os
+import pathlib
 import random
 import signal
 import time
@@ -56,9 +57,9 @@ class Layers(WithTotals):
                      "CREATE MATERIALIZED VIEW few AS SELECT sum(s) FROM totals WHERE k < 3")
 
         def size(view):
-            lines = serving.request(self.nodes[0].http, "GET", "/metrics").text.splitlines()
-            mark = f'"{self.status(view, "job")}"'
-            return sum(float(line.split()[-1]) for line in lines if line.startswith("weir_stream_checkpoint_bytes") and mark in line)
+            """The metric of a checkpoint has only the bytes that it has added, so this reads the files."""
+            blobs = pathlib.Path(self.nodes[0].directory).glob(f"**/{self.status(view, 'job')}/**/*.blob")
+            return sum(path.stat().st_size for path in blobs)
 
         self.until(lambda: 0 < size("few") < size("whole") / 10, "the checkpoint of the filtered view is small")
 

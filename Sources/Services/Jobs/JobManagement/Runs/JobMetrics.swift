@@ -178,7 +178,7 @@ extension NodeMetrics {
                 "Percentage of time that window operators were blocked by backpressure from a sink."
             ),
             ("retained_log_bytes", \.retainedLogBytes, .gauge, "Size of the log that source databases retain."),
-            ("checkpoint_bytes", \.checkpointBytes, .gauge, "Size on disk of the newest checkpoint."),
+            ("checkpoint_bytes", \.checkpointBytes, .gauge, "Bytes that the newest checkpoint has added to the disk."),
         ]
         return common
             + QueryCounter.allCases.map { counter -> Count in
