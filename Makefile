@@ -23,7 +23,7 @@ SOAK_SECONDS ?= 3600
 # The folder of outside test suites, such as TPC-H. The checks that need it are reported as skipped if it does not exist.
 SUITES ?= ../shared/suites
 # The previous release, from which `make verify-full` tests a rolling upgrade.
-RELEASED_COMMIT := e879962b
+RELEASED_COMMIT := 4b6192d9f
 OPTIMISED_RELEASE := .build-released/$(RELEASED_COMMIT)/weir-optimised
 
 SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift

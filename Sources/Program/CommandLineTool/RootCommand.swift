@@ -98,7 +98,7 @@ struct RootCommand: ParsableCommand {
 
 /// The version of this build.
 enum ToolVersion {
-    static let current = "0.6.0"
+    static let current = "0.7.0"
 
     static var commit: String { BuildCommit.text.map { "commit \($0)" } ?? "unknown commit" }
 }
