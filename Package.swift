@@ -388,7 +388,7 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
-            "ObjectStorage", "WireFormat", "Locks", "Pieces", "SimulationSwitch",
+            "ObjectStorage", "WireFormat", "Locks", "PathCalls", "Pieces", "SimulationSwitch",
         ]
     ),
     target(
@@ -414,7 +414,7 @@ let services: [Target] = [
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
             "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
-            "CatalogCore", "WireFormat", "Locks", "Pieces",
+            "CatalogCore", "WireFormat", "Locks", "Pieces", "JobExecution",
         ],
         isCold: true
     ),

@@ -1,4 +1,4 @@
-"""A stream that resumes with another program reports what has changed before its state."""
+"""A stream that resumes with another program is refused if the definitions before its state have changed."""
 import json
 import subprocess
 
@@ -58,8 +58,8 @@ WIRED = MORE + "(flow %s %s %s) (flow input (union %s %s))"
 SPLIT = """(flow long trips (filter :km)) (flow short trips (filter :id)) (flow renamed %s %s) (flow input (union renamed %s))"""
 RENAME = '(map (lambda (trip) (assoc trip :city "Bergen")))'
 
-# Each case has the name in the warning, and two versions of a program.
-WARNINGS = {
+# Each case has the name in the refusal, and two versions of a program.
+REFUSALS = {
     "the file of a table": ("a lookup", *(processor(ENRICH % (name, ":city", "")) for name in ("old", "new"))),
     "the key of a table": ("a lookup", *(processor(ENRICH % ("old", key, "")) for key in (":city", ":town"))),
     "missing rows": ("a lookup", *(processor(ENRICH % ("old", ":city", option)) for option in ("", ":missing 'drop"))),
@@ -87,7 +87,7 @@ WARNINGS = {
     "the order of lookups": ("a lookup", *(
         processor(ENRICH % (first, ":city", "") + ENRICH % (second, ":city", "")) for first, second in (("old", "new"), ("new", "old")))),
     "the format of a lookup": ("a lookup", *(
-        query(f"JOIN read_csv('in.csv', nullstr => '{text}') c ON c.note::TEXT = t.city") for text in ("x", "y"))),
+        query(f"LEFT JOIN read_csv('in.csv', nullstr => '{text}') c ON c.note::TEXT = t.city") for text in ("x", "y"))),
     "the sides of a self join": ("the origin of", SELF_JOIN % "a.km - b.km", SELF_JOIN % "b.km - a.km"),
     "the branch of an expression": ("the origin of", UNION % ("km", "-km"), UNION % ("-km", "km")),
     "the file of a lookup in SQL": ("a lookup", *(query(f"JOIN '{name}.jsonl' c ON c.city = t.city") for name in ("old", "new"))),
@@ -107,26 +107,39 @@ class ChangedPrograms(harness.WithDirectory):
             (self.folder / file).write_text(content)
         return self.resume(text, *options)
 
-    def resume(self, text, *options):
+    def resume(self, text, *options, code=0):
         file = "job.fl" if text.startswith("(") else "job.sql"
         (self.folder / file).write_text(text)
         done = subprocess.run([harness.WEIR, "run", file, "--state", "state", "--resume", "--until-idle", "100ms", *options],
                               cwd=self.folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
-        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr
 
-    def test_a_changed_definition_is_named_in_a_warning(self):
-        for case, (name, old, new) in WARNINGS.items():
+    def test_a_changed_definition_is_refused(self):
+        for case, (name, old, new) in REFUSALS.items():
             with self.subTest(case):
                 self.start(case, old)
 
                 self.assertNotIn("changed", self.resume(old))
-                self.assertIn(name, self.resume(new).partition(" changed since checkpoint")[0].partition("warning")[2])
+                self.assertIn(name, self.resume(new, code=1).partition(" changed since checkpoint")[0].partition("cannot resume")[2])
 
-    def test_a_quiet_run_shows_the_warning(self):
-        self.start("quiet", processor())
+    def test_kept_state_is_no_reason_for_a_warning(self):
+        self.start("kept", processor())
 
-        self.assertIn("the event time of the source changed", self.resume(processor(time=":end"), "--quiet"))
+        self.assertNotIn("warning", self.resume(processor(time=":end"), "--keep-state"))
+
+    def test_a_change_that_mixes_nothing_is_accepted(self):
+        timed = "(define started (now))" + processor("(map (lambda (trip) (assoc trip :run started)))")
+        total = "(define-stream-processor job :source " + TRIPS + " :time :at (process :city (on-event (lambda (trip) (set-state %s)))))"
+        grouped = TABLE + "SELECT city, count(*) FROM trips WHERE km < %s GROUP BY city;"
+        cases = {"the clock": (timed, timed), "process": (total % 1, total % 2), "a filter of SQL": (grouped % 5, grouped % 6),
+                 "an empty window": tuple(processor("(filter (lambda (trip) (> (get trip :km) 5)))", time)
+                                          for time in (":at", ":end"))}
+        for case, (old, new) in cases.items():
+            with self.subTest(case):
+                self.start(case, old)
+
+                self.assertNotIn("changed since", self.resume(new))
 
     def test_a_changed_filter_is_logged_beside_a_new_aggregate(self):
         self.start("filter and aggregate", processor())
@@ -138,16 +151,16 @@ class ChangedPrograms(harness.WithDirectory):
     def test_new_rows_in_a_lookup_table_are_no_change_of_the_program(self):
         for case in "the file of a table", "the source of a lookup", "the file of a lookup in SQL":
             with self.subTest(case):
-                self.start(f"rows of {case}", WARNINGS[case][1])
+                self.start(f"rows of {case}", REFUSALS[case][1])
                 (self.folder / "old.jsonl").write_text(FILES["old.jsonl"] + '{"city": "Bergen", "town": "Bergen", "size": 3}\n')
 
-                self.assertNotIn("changed", self.resume(WARNINGS[case][1]))
+                self.assertNotIn("changed", self.resume(REFUSALS[case][1]))
 
-    def test_a_changed_parameter_of_a_table_is_named_in_a_warning(self):
+    def test_a_changed_parameter_of_a_table_is_refused(self):
         job = processor('(enrich (table (distributed-files (param "cities")) :key :city) :on :city)')
         self.start("table parameter", job, "-D", "cities=old.jsonl")
 
-        self.assertIn("a lookup changed since", self.resume(job, "-D", "cities=new.jsonl"))
+        self.assertIn("a lookup changed since", self.resume(job, "-D", "cities=new.jsonl", code=1))
 
     def test_a_changed_parameter_of_a_filter_is_logged(self):
         job = processor('(filter (lambda (trip) (= (get trip :city) (param "city"))))')

@@ -37,12 +37,14 @@ struct StateComparisonTests {
         #expect(message?.contains("--parallelism 3") == true)
     }
 
-    @Test func `a changed definition is named if its operator has state`() {
+    @Test(arguments: [false, true]) func `a changed definition is refused unless its state is kept`(keepsState: Bool) {
         var stored = self.stored
         stored.fingerprints = ["sum": ["rate": 1], "count": ["limit": 1]]
-        stored.ownerIDs = ["sum"]
-        let warning = StateComparison(7, stored, with: self.stored, allowsDrop: false).warning(isQuery: false)
+        stored.occupiedIDs = ["sum"]
+        let comparison = StateComparison(7, stored, with: self.stored, allowsDrop: false, keepsState: keepsState)
 
-        #expect(warning?.hasPrefix("rate changed since checkpoint 7") == true)
+        let message = comparison.refusal(snapshotAdvice: nil, channelsPrefix: "")?.message
+
+        #expect(message?.hasPrefix("cannot resume: rate changed since checkpoint 7") == (keepsState ? nil : true))
     }
 }

@@ -33,6 +33,7 @@ struct WrapperCapabilityTests {
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
+        "writerMarkers",
         "publishedOutput", "sharing", "partitioning", "staging", "outputEnds",
     ]
 
@@ -182,6 +183,7 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
         all.checkpointInterval = { _ in 0 }
         all.validate = { _, _ in }
         all.existingEntriesWarning = { nil }
+        all.writerMarkers = WriterMarkers(writer: { _ in nil }, record: { _, _ in })
         all.outputEnds = OutputEnds(current: { [] }, restore: { _ in })
         all.publishedOutput = { _ in .empty }
         all.sharing = WriterSharing()
@@ -198,7 +200,7 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
     func abort() {}
     func namingParts(suffix: String) -> any Sink { self }
     func partitioned(suffix: String, columns: String) -> any Sink { self }
-    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) -> [String] { [] }
+    func warnings(among sinks: [any ConstrainedSink]) -> [String] { [] }
     func makeEncoder() throws(QueryError) -> any TableEncoder { throw QueryError("internal", unused.message) }
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery { throw unused }
 

@@ -15,4 +15,10 @@ extension PathCalls {
         var status = stat()
         return self.status(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
+
+    /// Returns whether a path names a pipe.
+    package static func isPipe(_ path: String) -> Bool {
+        var status = stat()
+        return self.status(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+    }
 }

@@ -164,6 +164,8 @@ package struct RemoteCluster: ClusterAccess {
         )
         submission.job = program.job
         if program.replacesRunning { submission.replace = true }
+        if program.startsOver { submission.fromStart = true }
+        if program.keepsState { submission.keepState = true }
         submission.options = Data(program.optionValues)
         var headers = program.key.map { [("Idempotency-Key", String(decoding: $0.bytes, as: UTF8.self))] } ?? []
         if let trace = program.trace { headers.append(("traceparent", trace.traceparent)) }

@@ -12,6 +12,9 @@ import WireFormat
 struct RunSession {
     let console: Console
     let style: RunStyle
+
+    /// The choice of the state directory, or nil if the options are final.
+    var state: StateChoice?
     private let makeProgram: MakeProgram
     private let watchesSignals: Bool
 
@@ -64,21 +67,14 @@ struct RunSession {
             )
             guard problems.isEmpty else { return self.refuse(problems) }
             let usesState = file.program.keepsData || file.program.definesRaftNode
-            let unheeded = usesState ? streamOptions.filter { $0 != "--state" } : streamOptions
+            let unheeded =
+                usesState ? streamOptions.filter { !["--state", "--allow-duplicates"].contains($0) } : streamOptions
             guard unheeded.isEmpty || file.program.definesStream else {
                 return self.refuse([Self.refusal(of: unheeded, in: file.source.name)])
             }
             if self.style.showsWarnings, !file.warnings.diagnostics.isEmpty { self.console.note(file.warnings.text) }
             if self.style.showsWarnings, file.program.forms.isEmpty {
                 self.console.note("warning: there is nothing to run: \(file.source.name) contains no forms")
-            }
-            if self.style.showsWarnings, file.program.hasStoredValues, options.data == nil,
-                options.streaming.stateDirectory == nil, !file.program.joinsCluster
-            {
-                self.console.note(
-                    "note: actors and the transactional store are lost when this process exits; use --state DIR to "
-                        + "keep them"
-                )
             }
             return self.run(file, options: options, start: start)
         } catch {
@@ -94,6 +90,15 @@ struct RunSession {
     ) -> CommandStatus {
         var options = options
         do {
+            try self.state?.apply(to: &options, for: file.program)
+            if self.style.showsWarnings, file.program.hasStoredValues, options.data == nil,
+                options.streaming.stateDirectory == nil, !file.program.joinsCluster, self.state?.isDeclined != true
+            {
+                self.console.note(
+                    "note: actors and the transactional store are lost when this process exits; use --state DIR to "
+                        + "keep them"
+                )
+            }
             let started = try start(&options)
             defer { withExtendedLifetime(started) {} }
             return self.run(file.source, warnings: file.warnings.json, options: options) { [options] observer in
@@ -123,7 +128,12 @@ struct RunSession {
         guard problems.isEmpty else { return self.refuse(problems) }
         var options = options
         let started: [AnyObject]
-        do { started = try start(&options) } catch { return self.refuse([error.message]) }
+        do {
+            started = try start(&options)
+            try self.state?.apply(to: &options, for: source, mode: mode)
+        } catch {
+            return self.refuse([error.message])
+        }
         defer { withExtendedLifetime(started) {} }
         let queryOptions = QueryOptions(options, mode: mode)
         if !streamOptions.isEmpty {

@@ -5,7 +5,7 @@ package import StreamQuery
 extension StreamQuery {
     static let lookupDefinition: String = "a lookup"
 
-    /// For each stage, the hashes of the definitions that its signature omits, by the descriptions that a warning uses.
+    /// For each stage, the hashes of the definitions that its signature omits, by the descriptions that messages use.
     ///
     /// They are the bodies of functions, lookups, join conditions and the formats of sources.
     package var definitionFingerprints: [[String: UInt64]] {
@@ -22,7 +22,11 @@ extension StreamQuery {
                     found["the format of \(streaming.name)"] = [streaming.format]
                 }
             }
-            var pending: [Expression] = stage.edges.flatMap(\.steps).flatMap(\.expressions) + stage.operation.arguments
+            // A filter of appended rows only selects them, whereas a retraction must pass it as its row did.
+            let steps = stage.edges.flatMap { edge in
+                edge.steps.filter { if case .filter = $0 { edge.updates } else { true } }
+            }
+            var pending: [Expression] = steps.flatMap(\.expressions) + stage.operation.arguments
             while let expression = pending.popLast() {
                 pending += expression.arguments
                 guard case .external(let function) = expression.kind else { continue }

@@ -129,6 +129,9 @@ package struct StreamQuery: Sendable {
         package var fingerprint: UInt64?
         /// A hash of the aggregate calls, including the constants that `shape` and `fingerprint` omit.
         package var callsFingerprint: UInt64?
+
+        /// The part of the fingerprint that covers the stored columns, and no filters.
+        package var valuesFingerprint: UInt64?
         /// For each input value, a hash of the aliases and union branches that supply it, which `shape` omits.
         package var originFingerprints: [String: UInt64] = [:]
         /// The parts of a window's `shape`, and a `fingerprint` that does not depend on its calls.

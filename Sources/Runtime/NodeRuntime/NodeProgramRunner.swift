@@ -91,17 +91,14 @@ struct NodeProgramRunner: ProgramRunner {
         return QueryProgram(source, options: options, connectors: tables, observer: observer)
     }
 
-    /// Removes the journals of all jobs that have ended, not only that of the given job, because a node may have
-    /// crashed before cleaning up.
+    /// Removes all journals that no job needs, not only that of the given job, because a node may have crashed before
+    /// cleaning up.
     func cleanUp(after program: Program, job: UInt64) {
         guard program.isJournaled else { return }
         let others = self.data.inspect { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
-        for job in Set(others + [job]) where CatalogClient(node: self.node, job: job).hasEnded == true {
-            let all = DataTransaction.Operation.clear(
-                space: ProgramJournal.space(of: job),
-                buckets: 0..<DataKey.bucketCount
-            )
-            self.data.commit([DataRequest(DataTransaction(operations: [all])) { _ in }])
+        guard let jobs = CatalogClient(node: self.node, job: job).readAll() else { return }
+        for job in Set(others + [job]).subtracting(jobs.neededJournals) {
+            self.data.commit([DataRequest(ProgramJournal.removal(of: job)) { _ in }])
         }
     }
 
@@ -119,6 +116,7 @@ struct NodeProgramRunner: ProgramRunner {
             isOpen: { CatalogClient(node: node, job: $0).hasEnded == false },
             replace: attempt.submission.replacesRunning ? replace : nil
         )
+        actors.inheritedJournal = attempt.submission.inheritedJournal
         actors.isOnTrial = { [job = attempt.job] in CatalogClient(node: node, job: job).isReplacing }
         return actors
     }

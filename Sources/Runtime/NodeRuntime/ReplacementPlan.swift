@@ -54,7 +54,7 @@ package struct PlannedChange: Sendable {
                 "source",
                 name,
                 "changed",
-                "only partitions and files with unchanged names keep their positions"
+                "the partitions and files that it still reads keep their positions"
             )
         }
     }
@@ -73,13 +73,18 @@ package struct PlannedChange: Sendable {
             return PlannedChange("state", name, "refused", reason)
         }
         let change = old.signatures.changes(to: new.signatures)[id]
-        let names: Set<String> = StateComparison.changedNames(
+        let changed = DefinitionChanges(
             of: id,
             from: old.fingerprints,
             to: new.fingerprints,
             hasOtherAggregates: change != nil
         )
-        let doubt = "\(StateComparison.list(names)) changed, so it mixes keys or values of both versions"
+        guard changed.incompatible.isEmpty else {
+            let reason: String = "changed, so the new job fails unless this state is empty or --keep-state is given"
+            return PlannedChange("state", name, "changed", "\(StateComparison.list(changed.incompatible)) \(reason)")
+        }
+        let names: Set<String> = changed.all
+        let doubt = "\(StateComparison.list(names)) changed, which applies only to later records"
         let isSelected: Bool = StateComparison.hasOtherSelection(id, from: old.fingerprints, to: new.fingerprints)
         let selection: String? = isSelected ? "its changed filters or inputs apply only to later records" : nil
         let remarks: [String?] = [change?.effect.map { "it \($0)" }, names.isEmpty ? selection : doubt]

@@ -51,6 +51,10 @@ extension RuntimeConfiguration {
         let definitions = self.definitions(of: submission, program, isWanted: isWanted)
         let files = Self.files(of: definitions)
         (review.inputs, review.outputs) = (files.inputs, files.outputs)
+        for case .stream(let stream, _) in definitions {
+            let calls: StreamCalls = stream.calls(among: self.connectors(submission.runParameters))
+            review.streams[stream.name] = calls.identity(parameters: submission.runParameters)
+        }
         for case .stream(_, let queries?) in definitions { review.warnings += queries.warnings.map(\.remark) }
         return review
     }
@@ -76,6 +80,9 @@ extension RuntimeConfiguration {
         if let failure = found.failure, failure.isRefusal { review.problem = failure.text }
         review.inputs = found.inputs.flatMap(\.parts)
         review.outputs = found.outputs.flatMap(\.patterns)
+        for stream in found.streams {
+            review.streams[stream.name] = stream.calls.identity(parameters: submission.runParameters)
+        }
         review.warnings = found.streamWarnings.map(\.remark)
         review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty || found.mayHaveUncheckedStream
         return review

@@ -40,10 +40,11 @@ package final class LocalProgram: RunnableProgram {
 
     func run(evaluating evaluate: (ProgramContext) -> RunOutcome) -> RunOutcome {
         let outcome = evaluate(self.context)
+        var hasEnded: Bool = false
         defer {
             self.context.services.close()
             self.context.jobStore.close()
-            self.context.data.close()
+            self.context.data.close(hasEnded: hasEnded)
             self.context.membership.end()
             self.context.nodeLog.drain()
         }
@@ -59,6 +60,8 @@ package final class LocalProgram: RunnableProgram {
         let failed = self.context.waitForAll()
         let hasStreamFailed = failed?.state == .failed && failed?.stream != nil
         self.context.actors.finish(self.context, hasFailed: hasFailed || hasStreamFailed)
+        // A replay would only repeat a failure of the top-level code, but a failed stream can resume.
+        hasEnded = !self.context.wasCancelled && !hasStreamFailed && !self.context.hasCallsToReplay.withLock { $0 }
         // A stream that took a final checkpoint when it was stopped has lost nothing, so it is treated as finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
         if case .finished = outcome, failed == nil {

@@ -42,6 +42,9 @@ final class ProgramContext: Sendable {
     private let lambdas = Mutex<LambdaIndex?>(nil)
     private let isCancelled = Atomic<Bool>(false)
 
+    /// Whether the journal of an earlier run has calls that this run has not replayed.
+    let hasCallsToReplay = Mutex<Bool>(false)
+
     init(
         program: Program,
         options: RunOptions,
@@ -62,7 +65,7 @@ final class ProgramContext: Sendable {
         self.observer = observer
         self.nodeLog = LogQueue { observer.log(.info, String(decoding: $0.dropLast(), as: UTF8.self)) }
         self.membership = ProgramMembership(options.access)
-        self.data = ProgramStorage(options) { observer.log(.warning, $0) }
+        self.data = ProgramStorage(options, journal: LocalJournal(program, options)) { observer.log(.warning, $0) }
         self.jobStore = JobStore(self.data, self.membership, options)
         self.actors = ProgramActors(sourceName: program.source.name)
         self.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
@@ -398,6 +401,7 @@ extension JobSubmission {
             key: IdempotencyKey(bytes: Array("\(entropy.next())-\(entropy.next())".utf8))
         )
         self.trace = options.trace?.context
+        (self.startsOver, self.keepsState) = (options.streaming.startsOver, options.streaming.keepsState)
         self.job = job.name
         self.optionValues = job.optionValues
     }

@@ -54,6 +54,9 @@ package struct RunOptions: Sendable {
     /// The options for streams.
     package var streaming = StreamingOptions()
 
+    /// The directory of the program's own store, if it is not in the state directory.
+    package var dataDirectory: String?
+
     /// The cluster that the program's `cluster:` and `raft:` forms operate on, or nil if it has none until it joins
     /// one.
     package var access: (any ClusterAccess)?
@@ -141,6 +144,7 @@ extension RunOptions {
         if !savepoint.isEmpty { self.streaming.beginning = savepoint }
         let deadline = parameters[Self.duplicatesParameter].flatMap { Int64($0) } ?? 0
         if SystemWallClock().millisecondsSince1970 < deadline { self.streaming.allowsDuplicates = true }
+        (self.streaming.startsOver, self.streaming.keepsState) = JobSubmission.consent(in: parameters)
         self.streaming.remote = SavepointAddress(savepoint).map { address in
             RemoteSavepoint(address) { url in try runtime.folder(url, parameters: parameters, isCancelled: isCancelled)
             }

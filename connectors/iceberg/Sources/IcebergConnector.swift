@@ -13,7 +13,8 @@ internal import WireFormat
 /// The connector of `iceberg-table`, which reads Apache Iceberg tables and appends to them.
 package final class IcebergConnector: TableConnector {
     private static let traits = ConnectorTraits(sqlNames: ["iceberg"]) {
-        ($0.hasTypedRows, $0.argumentOption) = (true, "table_name")
+        ($0.hasTypedRows, $0.argumentOption, $0.hasWriterMarkers) = (true, "table_name", true)
+        $0.serverSettings = ["catalog", "warehouse", "iceberg.catalog", "iceberg.warehouse"]
         $0.aliases = [
             "table-name": "table_name", "uri": "catalog", "snapshot_from_id": "snapshot",
             "snapshot_from_timestamp": "as_of",

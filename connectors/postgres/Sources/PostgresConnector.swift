@@ -8,7 +8,8 @@ package struct PostgresConnector: TableConnector {
     private static let traits = ConnectorTraits(sqlNames: ["postgres", "postgresql"]) {
         $0.argumentOption = "table_name"
         $0.aliases = ["table-name": "table_name", "username": "user"]
-        ($0.hasTypedRows, $0.hasUpserts) = (true, true)
+        ($0.hasTypedRows, $0.hasUpserts, $0.hasWriterMarkers) = (true, true, true)
+        $0.serverSettings = ["url", "postgres.url"]
     }
 
     package let declarations = [

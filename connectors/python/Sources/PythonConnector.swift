@@ -9,6 +9,7 @@ internal import CoreTypes
 package struct PythonConnector: TableConnector, OptionTranslator {
     private static let traits = ConnectorTraits(sqlNames: ["python"]) {
         ($0.argumentOption, $0.hasTypedRows, $0.hasUpserts) = ("class", true, true)
+        $0.newJobInput = { (try? PythonClass($0).methods())?.contains("acknowledge") == true ? .unacknowledged : .all }
     }
 
     package let declarations: [ConnectorDeclaration] = [

@@ -26,6 +26,7 @@ package struct SinkCapabilities: Sendable {
     package var staging: DeliveryStaging?
 
     package var outputEnds: OutputEnds?
+    package var writerMarkers: WriterMarkers?
 
     /// Whether a stream writes files under a path.
     package var writesFiles = false
@@ -39,7 +40,7 @@ package struct SinkCapabilities: Sendable {
     /// Rejects invalid records before they enter a checkpoint, whose output could otherwise never be delivered.
     package var validate: (@Sendable (OutputBlock, _ first: Int) throws(ConnectorError) -> Void)?
 
-    /// Returns a warning if a sink that replaces entries by key already has some; it may block for a few seconds.
+    /// Returns a warning if a batch sink that replaces entries by key already has some; it may block for a few seconds.
     package var existingEntriesWarning: (@Sendable () -> String?)?
 
     /// Returns what a reader sees of the output up to the checkpoint with the given tokens, without changing anything.
@@ -55,6 +56,24 @@ package struct SinkCapabilities: Sendable {
         result.variants = Variants()
         configure(&result)
         return result
+    }
+}
+
+/// The record in a prepared stream sink of the run that has written each input to it, which outlasts that run's state.
+///
+/// An input is named by up to 16 letters and digits, and a run by a positive number.
+package struct WriterMarkers: Sendable {
+    /// Returns the run that has written an input, or nil if there is none or the sink is empty.
+    package let writer: @Sendable (_ input: String) throws(ConnectorError) -> Int64?
+
+    /// Records a run, at the latest together with its next output.
+    package let record: @Sendable (_ input: String, _ writer: Int64) throws(ConnectorError) -> Void
+
+    package init(
+        writer: @escaping @Sendable (String) throws(ConnectorError) -> Int64?,
+        record: @escaping @Sendable (String, Int64) throws(ConnectorError) -> Void
+    ) {
+        (self.writer, self.record) = (writer, record)
     }
 }
 
@@ -83,7 +102,7 @@ extension StreamSink {
 /// A stream sink whose table has contents or constraints that can conflict with the job.
 package protocol ConstrainedSink: StreamSink {
     /// Returns the warnings for a stream whose sinks have been prepared.
-    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String]
+    func warnings(among sinks: [any ConstrainedSink]) throws(ConnectorError) -> [String]
 }
 
 /// The state of a stream's output files.

@@ -18,6 +18,17 @@ package struct ConnectorTraits: Sendable {
         case other
     }
 
+    /// What a new job reads of the records that an earlier job has read from the same source.
+    package enum NewJobInput: Sendable {
+        case all
+
+        /// The job starts at the end, or at a position that the other system stores.
+        case later
+
+        /// The earlier job has removed its records by acknowledging them.
+        case unacknowledged
+    }
+
     package var resource: Resource
 
     /// The values of SQL's option `connector` that select the connector, in addition to its own name.
@@ -40,6 +51,14 @@ package struct ConnectorTraits: Sendable {
 
     /// Whether `weir verify` can read a source again from its start to the positions of a checkpoint.
     package var isReplayable = false
+
+    package var newJobInput: @Sendable (ConnectorSettings) -> NewJobInput = { _ in .all }
+
+    /// The options and parameters that select the server, which distinguish resources of the same name.
+    package var serverSettings: [String] = []
+
+    /// Whether a stream sink has ``SinkCapabilities/writerMarkers``.
+    package var hasWriterMarkers: Bool = false
 
     package init(_ resource: Resource = .other, sqlNames: [String] = [], _ change: (inout Self) -> Void = { _ in }) {
         self.resource = resource

@@ -114,7 +114,7 @@ struct StateFingerprints {
         let bodies = closures.map { Self.text(of: $0.lambda) }
         let isFunction = if case .function = value { true } else { false }
         let text = ((isFunction ? [] : [value.sourceText]) + bodies).joined(separator: " ")
-        self.texts["the \(isFunction ? "function" : "value") \(name)", default: []].insert(text)
+        self.texts[(isFunction ? CodeFingerprint.functionPrefix : "the value ") + name, default: []].insert(text)
         for closure in closures where self.seen.insert(closure).inserted { self.pending.append((closure, globals)) }
     }
 
@@ -122,12 +122,12 @@ struct StateFingerprints {
         guard let name = arguments.first?.constant?.optionText else {
             // The name is computed, so any parameter of the program may be read.
             for (name, value) in self.parameters where !name.contains(".") {
-                self.texts["the parameter \(name)", default: []].insert(value)
+                self.texts[CodeFingerprint.parameterPrefix + name, default: []].insert(value)
             }
             return
         }
         let fallback = arguments.dropFirst().first?.constant.map { $0.optionText ?? $0.sourceText }
-        self.texts["the parameter \(name)", default: []].insert(self.parameters[name] ?? fallback ?? "")
+        self.texts[CodeFingerprint.parameterPrefix + name, default: []].insert(self.parameters[name] ?? fallback ?? "")
     }
 
     /// Returns a function's canonical text, in which local variables are numbered and captures are identified by
@@ -150,11 +150,33 @@ struct StateFingerprints {
 package enum CodeFingerprint {
     package static let steps = "the code of a step"
     static let captures = "a captured value"
-    package static let timer = "on-timer"
+
+    /// The name that marks an operator whose state the program's own functions read and write.
+    package static let ownState: String = "process"
+
+    /// The names of a query's hashes that include its filters, and the rows of its lookup tables.
+    package static let filters: String = "a filter or a constant"
+    package static let lookupRows: String = "a lookup table"
+
+    package static let parameterPrefix: String = "the parameter "
+    package static let functionPrefix: String = "the function "
 
     /// The name that replaces an operator's ID for the hash of the whole program, and the name of that hash.
     package static let program = "(program)"
     package static let text = "text"
+    package static let parameters: String = "parameters"
+
+    /// Returns one hash of what a batch job computes, which omits its connectors and its resources.
+    package static func batchJob(_ options: [String: Constant], parameters: [String: String]) -> UInt64 {
+        let parts: [StateInputs.Part] = options.flatMap { name, value -> [StateInputs.Part] in
+            if case .connector(let call) = value {
+                return [.init("\(name) \(call.option("format")?.sourceText ?? "")")]
+            }
+            guard value.closures.isEmpty else { return value.closures.map { .init(name, $0) } }
+            return ["memory", "partitions"].contains(name) ? [] : [.init("\(name) \(value.sourceText)")]
+        }
+        return StateFingerprints.of(Set(parts), parameters: parameters)
+    }
 
     /// Returns the name that replaces the operator's ID.
     ///
@@ -164,7 +186,7 @@ package enum CodeFingerprint {
     /// Returns the name of the hashes that are compared instead of all others if a window's aggregates have changed.
     package static func grouping(_ operatorID: String) -> String { "grouping of \(operatorID)" }
 
-    /// Returns the name of the hash of the sources and filters before an operator, whose change causes no warning.
+    /// Returns the name of the hash of the sources and filters before an operator, which may change freely.
     package static func selection(_ operatorID: String) -> String { "selection of \(operatorID)" }
 }
 
@@ -187,10 +209,8 @@ extension StreamPlan {
             self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(dependencies) { $1 }
         }
         for stage in self.graph.stages {
-            guard let id = stage.operatorID, case .process(let functions) = stage.keyed?.operation,
-                functions.onTimer != nil
-            else { continue }
-            self.fingerprints[CodeFingerprint.owner(id)]?[CodeFingerprint.timer] = 1
+            guard let id = stage.operatorID, case .process = stage.keyed?.operation else { continue }
+            self.fingerprints[CodeFingerprint.owner(id)]?[CodeFingerprint.ownState] = 1
         }
     }
 }

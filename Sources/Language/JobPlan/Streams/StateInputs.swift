@@ -18,7 +18,7 @@ package struct StateInputs: Sendable {
     /// The same without the inputs of the aggregates, or nil unless the operator is a window with an `aggregate` form.
     package internal(set) var grouping: [Closure]?
 
-    /// Everything else that determines keys or values, by the description that a warning uses.
+    /// Everything else that determines keys or values, by the description that messages use.
     var definitions: [String: Set<Part>] = [:]
 
     /// The sources and filters, which decide only which records arrive.

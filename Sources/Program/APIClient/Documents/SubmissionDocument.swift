@@ -33,6 +33,12 @@ package struct SubmissionDocument: Codable, Sendable {
     /// Whether the streams continue to write to the sinks of the job whose savepoint is in the bucket.
     package var takeOver: Bool?
 
+    /// Whether a stream without a checkpoint may start although an earlier job has written its sinks.
+    package var fromStart: Bool?
+
+    /// Whether the streams keep state that other definitions have computed.
+    package var keepState: Bool?
+
     /// The job to run on its own, or nil to run the whole program.
     ///
     /// `options` holds its evaluated options, in an encoding specific to this version of Weir.

@@ -118,6 +118,12 @@ struct SubmitCommand: ToolCommand {
     @Flag(help: "With --from or --replace, continue although a sink has lost its commit marker or has later output.")
     var allowDuplicates = false
 
+    @Flag(help: ArgumentHelp(StreamingArguments.keepStateHelp))
+    var keepState: Bool = false
+
+    @Flag(help: ArgumentHelp(StreamingArguments.fromStartHelp))
+    var fromStart: Bool = false
+
     @Flag(help: "Start without the files of nodes that are down.")
     var allowPartial = false
 
@@ -218,6 +224,7 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
+        (submission.fromStart, submission.keepState) = (self.fromStart ? true : nil, self.keepState ? true : nil)
         if self.allowDuplicates, self.from == nil, !self.replace {
             console.note("warning: --allow-duplicates has no effect without --from or --replace")
         }

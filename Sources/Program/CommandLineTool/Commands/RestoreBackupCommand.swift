@@ -159,6 +159,7 @@ struct RestoreBackupCommand: ToolCommand {
         if self.overwrite { job.submission.overwrite = true }
         if self.withoutState.contains(job.id) {
             (job.submission.from, job.submission.takeOver, job.submission.overwrite) = (nil, nil, self.overwrite)
+            job.submission.fromStart = true
         } else if !job.streams.isEmpty {
             (job.submission.from, job.submission.takeOver) = (backup.folder[job.id].url.text, true)
         }

@@ -26,8 +26,8 @@ struct RunCommand: ToolCommand {
               weir run big.fl --memory 512MiB --parallelism 2 --json > summary.json
               weir run clickstream.fl --state state --checkpoint-interval 10s --resume
 
-            A stream runs until it is stopped or its input ends. With --state, a stopped stream takes a final \
-            checkpoint and exits with 0.
+            A stream runs until it is stopped or its input ends. If it writes to another system, or with --state, a \
+            stopped stream takes a final checkpoint and exits with 0.
 
             Ctrl-C cancels the jobs and removes their partial output. A second Ctrl-C exits immediately. \
             Exits with 0 on success, 1 if a job failed, 2 if the command line or the program is invalid, \
@@ -101,7 +101,13 @@ struct RunCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         // Keep records off standard output, which must contain only the JSON object.
         if self.json { console.reserveResults() }
-        let session = RunSession(console: console, style: self.style, watchesStreams: self.watch)
+        var session = RunSession(console: console, style: self.style, watchesStreams: self.watch)
+        session.state = StateChoice(
+            allowsStandard: !self.streaming.noState && !self.development.devBroker,
+            isDeclined: self.streaming.noState,
+            console: console,
+            isQuiet: !self.style.showsWarnings
+        )
         let streamOptions =
             self.streaming.givenNames + (self.watch ? ["--watch"] : []) + self.development.givenNames
         let path = self.program.job
@@ -144,6 +150,7 @@ struct RunCommand: ToolCommand {
         options.streaming = self.streaming.options
         if self.streaming.takeOver { options.parameters[ConnectorCatalog.keptOutputParameter] = "0" }
         let parameters = options.parameters
+        options.streaming.origin = RunOrigin(path: self.program.job, parameters: parameters)
         options.streaming.remote = self.streaming.savepoint.map { address in
             RemoteSavepoint(address) { try BucketOptions.folder($0, parameters) }
         }

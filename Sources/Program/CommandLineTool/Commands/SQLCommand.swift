@@ -4,6 +4,7 @@ import ConnectorCatalog
 import FluentSyntax
 private import Glibc
 import HTTPCalls
+internal import JobExecution
 import JobsCore
 import QueryExecution
 import SQLShell
@@ -98,6 +99,9 @@ struct SQLCommand: ToolCommand {
     )
     var untilIdle: Int64?
 
+    @Flag(help: "Start a stream although an earlier run has written its sinks.")
+    var fromStart: Bool = false
+
     mutating func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
         guard self.fixture.isEmpty || self.query.mode == .batch && self.address.server == nil && !self.remote else {
@@ -124,6 +128,7 @@ struct SQLCommand: ToolCommand {
             "--parallelism": self.resources.parallelism != nil, "--memory": self.resources.memory != nil,
             "--table-memory": self.resources.tableMemory != nil, "--processes": self.processes != nil,
             "--overwrite": self.overwrite, "--mode": self.query.mode != nil, "--until-idle": self.untilIdle != nil,
+            "--from-start": self.fromStart,
         ]
         return StatementRouter(
             try self.address.client(),
@@ -136,7 +141,7 @@ struct SQLCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         if !self.fixture.isEmpty, !self.allowExternalWrites { TrialRun.begin(with: "--fixture") }
         var options = QueryOptions(mode: self.query.mode)
-        options.settings.untilIdle = self.untilIdle
+        (options.settings.untilIdle, options.streaming.startsOver) = (self.untilIdle, self.fromStart)
         options.fixtures = Dictionary(ParameterDefinition.values(self.fixture).map { ($0.lowercased(), $1) }) { $1 }
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism

@@ -8,12 +8,16 @@ import ProgramRuntime
 struct StreamingArguments: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The directory for actors, the transactional store, and checkpoints for --resume.",
+            "The directory for actors, the transactional store, and checkpoints for --resume. (default: below "
+                + ".weir/state, if a stream writes to another system or a queue is persistent)",
             valueName: "dir"
         ),
         transform: OptionValue.path
     )
     var state: String?
+
+    @Flag(help: "Keep no state, even if a stream writes to another system.")
+    var noState: Bool = false
 
     @Option(
         help: ArgumentHelp(
@@ -81,15 +85,25 @@ struct StreamingArguments: ParsableArguments {
     @Flag(help: "With --resume, drop state that is incompatible with the changed program.")
     var allowDrop = false
 
+    @Flag(help: ArgumentHelp(Self.keepStateHelp))
+    var keepState: Bool = false
+
+    @Flag(help: ArgumentHelp(Self.fromStartHelp))
+    var fromStart: Bool = false
+
     @Flag(help: "Redeliver output that may already have been delivered, instead of stopping.")
     var allowDuplicates = false
+
+    static let keepStateHelp: String = "Resume although the definitions that computed the stored state have changed."
+    static let fromStartHelp: String =
+        "If a stream has no checkpoint, start it although an earlier run has written its sinks."
 
     func validate() throws {
         if self.takeOver, self.state == nil || self.savepoint == nil {
             throw ValidationError("--take-over requires --state DIR, and --from with the s3:// URL of a savepoint")
         }
-        if self.resume, self.state == nil {
-            throw ValidationError("--resume requires --state DIR, the directory that contains the checkpoints")
+        if self.noState, self.state != nil || self.resume {
+            throw ValidationError("--no-state cannot be used with --state or --resume")
         }
     }
 
@@ -109,6 +123,7 @@ struct StreamingArguments: ParsableArguments {
             ("--retained-checkpoints", self.retainedCheckpoints != nil), ("--resume", self.resume),
             ("--from", self.from != nil), ("--until-idle", self.untilIdle != nil), ("--drain", self.drain),
             ("--allow-drop", self.allowDrop), ("--allow-duplicates", self.allowDuplicates),
+            ("--keep-state", self.keepState), ("--from-start", self.fromStart),
         ]
         return all.filter(\.isGiven).map(\.name)
     }
@@ -125,6 +140,7 @@ struct StreamingArguments: ParsableArguments {
         options.drains = self.drain
         options.allowsDrop = self.allowDrop
         options.allowsDuplicates = self.allowDuplicates
+        (options.keepsState, options.startsOver) = (self.keepState, self.fromStart)
         return options
     }
 }

@@ -53,9 +53,8 @@ extension JobRoutes {
         let named = jobs.first { $0.id == program.predecessor }
         let warnings = try await self.checkCanResume(named, with: program)
         guard program.replacesRunning else {
-            var addition = try await self.addition(of: program, review, to: namesakes)
-            addition.remarks += warnings
-            return addition
+            try await self.checkAddition(of: program, review, to: namesakes)
+            return JobDeployment(predecessor: program.predecessor, remarks: warnings)
         }
         guard named?.state.isTerminal != true else {
             return JobDeployment(predecessor: program.predecessor, remarks: warnings)
@@ -73,7 +72,7 @@ extension JobRoutes {
             !program.settings.overwritesOutput
         {
             let name = JobName.text(of: old.id)
-            let advice = "submit it without --replace to start from the beginning"
+            let advice = "submit it with --from-start instead of --replace to start from the beginning"
             if let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
             {
                 throw ReplacementRefusal(old.id, "cannot resume from \(name): \(objection); \(advice)")
@@ -93,18 +92,18 @@ extension JobRoutes {
             let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
         else { return [] }
         if case .missingStream = objection { return [objection.description] }
-        let advice = "fix the program, or submit it without --from to start from the beginning"
+        let advice = "fix the program, or submit it with --from-start instead of --from to start from the beginning"
         throw Problem(.conflict, "cannot resume from \(JobName.text(of: old.id)): \(objection); \(advice)")
     }
 
     /// Checks a submission that does not use `--replace`.
     ///
-    /// Such a submission may start a second copy of a running stream, but not of running actors.
-    private func addition(
+    /// Such a submission must not start a second copy of running actors.
+    private func checkAddition(
         of program: JobSubmission,
         _ review: ProgramReview,
         to namesakes: [JobCatalog.Job]
-    ) async throws -> JobDeployment {
+    ) async throws {
         let running = namesakes.filter { !$0.state.isTerminal && !$0.isCancelRequested }
         if review.definesActors, let old = try await self.deployed(among: running).last(where: \.review.definesActors) {
             throw Problem(
@@ -114,12 +113,6 @@ extension JobRoutes {
                     + "name"
             )
         }
-        let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }
-        let remark = copy.map {
-            "\(JobName.text(of: $0.id)) runs a program with the same name and parameters, so both may write the same "
-                + "output; use --replace to take over its streams instead"
-        }
-        return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
     }
 
     /// Returns the active jobs that run a program's streams or actors, each with its source code and check results.
@@ -203,7 +196,7 @@ extension JobRoutes {
         throw ReplacementRefusal(
             old.id,
             "cannot replace \(name): \(objection); \(name) keeps running; fix the problem, or cancel the job and "
-                + "submit the program without --replace"
+                + "submit the program with --from-start instead of --replace"
         )
     }
 

@@ -58,7 +58,7 @@ extension JobRoutes {
         let isBare = job.checkpoints.isEmpty && job.state != .finished && job.program.predecessor == 0
         program.predecessor = isBare ? 0 : try await self.predecessor(JobName.text(of: id), of: program.key)
         if !isBare { program.savepoint = "" }
-        program.settings.parallelism = scale.parallelism
+        (program.settings.parallelism, program.inheritedJournal) = (scale.parallelism, job.journal)
         let successor = try await self.job(try await self.submit(program, span, isStream: true))
         return Self.response(try Self.text(successor), status: .accepted, of: successor)
     }

@@ -161,6 +161,7 @@ struct JobRoutes {
         }
         candidate.program.predecessor = candidate.deployment.predecessor
         candidate.program.savepoint = candidate.deployment.savepoint ?? candidate.program.savepoint
+        try await self.preventRepetition(by: &candidate)
         let job = try await self.submit(candidate, span, on: locality.seeingAny)
         let remarks = candidate.review.warnings + paths + locality.remarks + candidate.deployment.remarks
         return Self.response(try Self.text(job, remarks: remarks), status: .accepted, of: job)
@@ -213,6 +214,7 @@ struct JobRoutes {
             delay: body.restartDelay.map { Int64($0) },
             longestDelay: body.longestRestartDelay.map { Int64($0) }
         )
+        (program.startsOver, program.keepsState) = (body.fromStart ?? false, body.keepState ?? false)
         program.job = body.job ?? ""
         program.optionValues = Array(body.options ?? Data())
         if key != nil { program.payload = try Self.digest(of: body) }

@@ -128,6 +128,7 @@ final class Lowering {
         let computed = inputs.flatMap(\.flow.layout).map { self.lineage.exact($0.expression) }
         let origins = Set(computed + branches.flatMap(\.appendHistory)).sorted()
         stage.fingerprint = stage.shape.isEmpty ? nil : Lineage.digest(origins.joined(separator: ", "))
+        stage.valuesFingerprint = stage.shape.isEmpty ? nil : Lineage.digest(computed.sorted().joined(separator: ", "))
         stage.windowSignature = outline.window.map { frame, calls in
             let filters = Set(branches.flatMap(\.appendHistory)).sorted().joined(separator: ", ")
             return (self.shape(frame, branches, node), calls, Lineage.digest(filters))

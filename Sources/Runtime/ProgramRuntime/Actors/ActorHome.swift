@@ -19,6 +19,9 @@ package struct ClusterActors: Sendable {
     /// The epoch of this run, which is greater than that of all earlier runs.
     package let epoch: UInt64
 
+    /// The earlier job whose journal this job continues.
+    package var inheritedJournal: UInt64?
+
     /// A function that returns whether the given cluster job is still active, and thus whether its actors are running.
     package let isOpen: @Sendable (_ job: UInt64) -> Bool
 

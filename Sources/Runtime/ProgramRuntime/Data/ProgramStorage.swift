@@ -24,6 +24,7 @@ final class ProgramStorage: Sendable {
 
     /// The directory of the program's own store, or nil if the data is lost when the program ends.
     let directory: String?
+    let localJournal: LocalJournal?
     let eventual = StandaloneEventualStore()
     private let shared: (any DataLog)?
     private let home: ActorHome
@@ -33,10 +34,11 @@ final class ProgramStorage: Sendable {
     /// Creates the storage.
     ///
     /// `warn` receives human-readable warnings about the store.
-    init(_ options: RunOptions, warn: @escaping @Sendable (String) -> Void) {
+    init(_ options: RunOptions, journal: LocalJournal? = nil, warn: @escaping @Sendable (String) -> Void) {
         self.shared = options.data
         self.home = options.actors
-        self.directory = options.streaming.stateDirectory.map { "\($0)/data" }
+        self.directory = options.dataDirectory ?? options.streaming.stateDirectory.map { "\($0)/data" }
+        self.localJournal = journal
         self.warn = warn
     }
 
@@ -62,12 +64,13 @@ final class ProgramStorage: Sendable {
         switch (self.home, self.shared, self.directory) {
         case (.nowhere(let reason), _, _): throw ClusterError.refused(reason)
         case (.simulated(let log), _, _): return (log, nil)
-        case (.cluster(let cluster), let log?, _): return (log, ProgramJournal(job: cluster.job, epoch: cluster.epoch))
+        case (.cluster(let cluster), let log?, _):
+            return (log, ProgramJournal(job: cluster.inheritedJournal ?? cluster.job, epoch: cluster.epoch))
         case (_, let log?, _): return (log, Self.makeJournal())
         case (_, nil, let directory?):
             let log = try StoredDataLog(directory: directory, note: self.warn)
             state.close = { log.close() }
-            return (log, Self.makeJournal())
+            return (log, self.localJournal?.journal ?? Self.makeJournal())
         case (_, nil, nil):
             let log = try LocalDataLog()
             state.close = { log.close() }
@@ -80,7 +83,7 @@ final class ProgramStorage: Sendable {
             switch warning {
             case .storeFull: warn("the program is waiting: \(DataCalls.refusal(.full).message)")
             case .journalFull:
-                warn("the program's journal is full; the program continues, but will fail if its node is lost")
+                warn("the program's journal is full; the program continues, but cannot resume if it is interrupted")
             case .discarded: preconditionFailure("a program's writer stops instead of discarding a write")
             }
         }
@@ -90,9 +93,15 @@ final class ProgramStorage: Sendable {
 
     var writers: [JournalWriter] { self.state.withLock { [$0.first, $0.joined] }.compactMap(\.self) }
 
-    func close() {
+    /// Closes the store; `hasEnded` means that no later run continues this one.
+    func close(hasEnded: Bool = false) {
         self.eventual.close()
         for writer in self.writers { writer.close() }
+        if hasEnded, let log = self.state.withLock({ $0.first?.log }) {
+            do { try self.localJournal?.end(in: log) } catch {
+                self.warn("the next run continues this one, because its end was not recorded: \(error.message)")
+            }
+        }
         self.state.withLock { $0.close.take() }?()
     }
 }

@@ -2,10 +2,11 @@ internal import DataCore
 internal import DataService
 internal import Engine
 internal import FluentSyntax
+internal import JobExecution
+internal import Locks
 internal import Platform
 
-/// A journal that records the calls made by a job's top-level code, and replays them if the job restarts on another
-/// node.
+/// A journal that records the calls made by a program's top-level code, and replays them if a later run continues it.
 ///
 /// A call that an earlier run has already made returns its recorded result and has no effect
 /// (`docs/decisions/0080-programs-replay-their-journal.md`).
@@ -39,8 +40,16 @@ final class CallJournal {
 
     private static var pauseMilliseconds: Int64 { 250 }
 
-    /// Takes over the journal from earlier runs, if the program is a journaled cluster job.
+    /// Takes over the journal from earlier runs, if the program has one.
     func takeOver() throws(EvaluationError.Code) {
+        if let local = self.context.data.localJournal {
+            let writer: JournalWriter = try self.context.openData()
+            self.context.hasCallsToReplay.withLock { $0 = true }
+            try local.begin(in: writer.log)
+            (self.left, self.isOn) = (try writer.takeOver(by: self.context.calls(writer))[...], true)
+            self.context.hasCallsToReplay.withLock { $0 = self.isReplaying }
+            if self.isReplaying { self.context.observer.log(.info, "continuing the unfinished run of this program") }
+        }
         guard self.context.isJournaled, case .cluster(let cluster) = self.context.options.actors else { return }
         let writer = try self.context.openData()
         self.left = try writer.takeOver(by: self.context.calls(writer))[...]
@@ -89,11 +98,14 @@ final class CallJournal {
     ) throws(EvaluationError) -> CallNote.Outcome? {
         if let deviation = self.deviation { throw deviation }
         guard let next = self.left.popFirst() else { return nil }
-        if let note = try? CallNote(next.content), note.call == call { return note.outcome }
+        if let note = try? CallNote(next.content), note.call == call {
+            if self.left.isEmpty { self.context.hasCallsToReplay.withLock { $0 = false } }
+            return note.outcome
+        }
         let message =
-            "cannot resume the program after its node was lost: its behaviour differs from the earlier run; no "
-            + "operation was repeated; make the program independent of values that can change, such as job results, "
-            + "and submit the remaining work"
+            "cannot resume the program: its behaviour differs from the earlier run; no operation was repeated; make "
+            + "the program independent of values that can change, such as job results, and submit the remaining work, "
+            + "or repeat all operations with 'weir run --allow-duplicates'"
         let deviation = EvaluationError(.host(message: message), at: range)
         self.deviation = deviation
         throw deviation

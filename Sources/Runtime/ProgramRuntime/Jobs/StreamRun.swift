@@ -1,13 +1,13 @@
-internal import ConnectorKit
-internal import JobsCore
+package import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import FluentSyntax
-internal import JobPlan
-internal import JobExecution
+package import JobExecution
+package import JobPlan
+internal import JobsCore
 internal import Platform
-internal import Storage
 internal import QueryExecution
+internal import Storage
 internal import StreamingSQL
 internal import WorkerService
 
@@ -183,6 +183,7 @@ extension ProgramContext {
         )
         let run = self.options
         let launch = StreamLaunch(job.id, self.source, run.streaming, run.settings, self.observer, run.trace)
+            .identified(by: stream.calls(among: self.catalog), parameters: run.parameters)
         do {
             return try launch.job(compiled, endpoints, distribution, incarnation: incarnation) { options in
                 options.note = note ?? options.note
@@ -277,6 +278,19 @@ extension ProgramContext {
 }
 
 extension StreamDefinition {
+    /// Returns the calls that identify the stream.
+    package func calls(among connectors: any ConnectorResolver) -> StreamCalls {
+        let names: [WrittenOutput.Sink] = [.output, .alerts] + self.settings.sides.map { .side($0.name) }
+        return StreamCalls(
+            sources: self.sources.map { ($0.name, $0.call.settings(overwriting: false)) },
+            sinks: names.compactMap { name in
+                self.call(of: name).map { (name.rawValue, $0.settings(overwriting: false)) }
+            },
+            connectors: connectors,
+            hasOwnStore: true
+        )
+    }
+
     /// Returns the call that creates one of the stream's sinks, or nil if the definition has none.
     func call(of sink: WrittenOutput.Sink) -> ConnectorCall? {
         switch sink {

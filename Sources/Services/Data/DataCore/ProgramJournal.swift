@@ -77,6 +77,11 @@ package struct ProgramJournal: Sendable {
 
     package static func space(of job: UInt64) -> String { "\(self.spacePrefix)\(job)" }
 
+    /// Returns the transaction that removes the journal of a job.
+    package static func removal(of job: UInt64) -> DataTransaction {
+        DataTransaction(operations: [.clear(space: self.space(of: job), buckets: 0..<DataKey.bucketCount)])
+    }
+
     /// Returns the job that owns a journal space, or nil for any other space.
     package static func job(ofSpace space: String) -> UInt64? {
         space.hasPrefix(self.spacePrefix) ? UInt64(space.dropFirst(self.spacePrefix.count)) : nil

@@ -113,9 +113,9 @@ package final class JournalWriter: Sendable {
             guard error == .incomplete else { throw .host(message: "another node has taken over the program") }
             throw .host(
                 message:
-                    "cannot resume the program after its node was lost: its journal had exceeded the size limit; no "
-                    + "operation was repeated; submit the remaining work as a new program, and use actors for "
-                    + "work that runs indefinitely"
+                    "cannot resume the program: its journal had exceeded the size limit; no operation was repeated; "
+                    + "submit the remaining work as a new program, or repeat all operations with 'weir run "
+                    + "--allow-duplicates', and use actors for work that runs indefinitely"
             )
         }
     }

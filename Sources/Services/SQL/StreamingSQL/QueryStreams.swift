@@ -4,14 +4,15 @@ internal import ConnectorKit
 internal import Engine
 internal import Expressions
 internal import FluentSyntax
+internal import JobExecution
 internal import JobPlan
 internal import Pieces
 internal import Platform
 package import QueryExecution
 internal import QueryPlan
+internal import Storage
 internal import StreamFormats
 internal import StreamOperators
-internal import Storage
 internal import StreamPlanning
 internal import StreamQuery
 internal import TableKit
@@ -91,7 +92,30 @@ struct PlannedStreamQuery: PlannedStream {
             operators: sources + stages,
             warnings: query.warnings,
             signatures: signatures,
-            fingerprints: Self.fingerprints(of: query)
+            fingerprints: Self.fingerprints(of: query),
+            calls: Self.calls(of: self.lowered, self.outputs, in: draft)
+        )
+    }
+
+    private static func calls(
+        of lowered: LoweredQuery,
+        _ outputs: [QueryExtension.Output],
+        in draft: StreamDraft
+    ) -> StreamCalls {
+        let sources: [StreamCalls.Named] = zip(lowered.query.sources, lowered.tables).map { source, table in
+            let view = ConnectorSettings(name: "view", arguments: [.string(table.streaming.name)], options: [:])
+            return (source.name, table.ownSource == nil ? table.sourceSettings : view)
+        }
+        let sinks: [StreamCalls.Named] = zip(draft.outputs, outputs).compactMap { output, planned in
+            planned.destination.map { (WrittenOutput.Sink.side(output.name).rawValue, $0.sinkSettings) }
+        }
+        // The catalog identifies a view, and rebuilds it.
+        let isView: Bool = draft.view != nil
+        return StreamCalls(
+            sources: isView ? [] : sources,
+            sinks: sinks,
+            connectors: draft.connectors,
+            hasOwnStore: false
         )
     }
 
@@ -103,13 +127,14 @@ struct PlannedStreamQuery: PlannedStream {
 
     /// Returns the hashes of what computes each stage's state, apart from the contents of lookup tables.
     private static func fingerprints(of query: StreamQuery) -> [String: [String: UInt64]] {
-        let name: String = "a filter or a constant"
+        let name: String = CodeFingerprint.filters
         var all: [String: [String: UInt64]] = [:]
         for (stage, definitions) in zip(query.stages, query.definitionFingerprints) {
             all[stage.name] = stage.fingerprint.map { [name: $0] }
             var code: [String: UInt64] = stage.fingerprint == nil ? [:] : definitions
             if stage.fingerprint != nil { code.merge(stage.originFingerprints) { $1 } }
             code[name] = stage.callsFingerprint
+            if stage.callsFingerprint == nil { code["a constant"] = stage.valuesFingerprint }
             if !code.isEmpty { all[CodeFingerprint.owner(stage.name)] = code }
             code[name] = stage.windowSignature?.fingerprint
             if stage.windowSignature != nil { all[CodeFingerprint.grouping(stage.name)] = code }
@@ -184,7 +209,7 @@ struct PlannedStreamQuery: PlannedStream {
             }
             plan.fingerprints.merge(self.explained.fingerprints) { $1 }
             for stage in self.lowered.query.stages where stage.growth != nil {
-                plan.fingerprints[stage.name]?["a lookup table"] = lookups.fingerprint
+                plan.fingerprints[stage.name]?[CodeFingerprint.lookupRows] = lookups.fingerprint
             }
             return try CompiledStream(
                 plan,

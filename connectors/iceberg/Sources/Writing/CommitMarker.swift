@@ -15,12 +15,21 @@ struct CommitMarker {
     /// The value of a stream's marker before and after the commit, or nil for a batch.
     private var change: (old: String?, new: String)?
 
+    /// The other properties that the commit sets.
+    private var properties: [String: String] = [:]
+
     init(batch id: String) { self.key = Self.batchPrefix + id }
 
     /// Creates the marker of a checkpoint, whose digest distinguishes it from another run's with the same number.
     init(stream key: String, from old: String?, checkpoint: Int64, digest: UInt64) {
         self.key = key
         self.change = (old, "\(checkpoint):\(String(digest, radix: 16))")
+    }
+
+    func adding(_ properties: [String: String]) -> CommitMarker {
+        var marker: CommitMarker = self
+        marker.properties = properties
+        return marker
     }
 
     var value: String? { self.change?.new }
@@ -39,14 +48,14 @@ struct CommitMarker {
         if let change = self.change {
             guard current != change.new else { return nil }
             guard current == change.old else { throw .markerChanged(self.key) }
-            return TableUpdate(properties: [self.key: change.new], removals: [])
+            return TableUpdate(properties: self.properties.merging([self.key: change.new]) { $1 }, removals: [])
         }
         guard current == nil else { return nil }
         let others = properties.filter { $0.key.hasPrefix(Self.batchPrefix) }.map { (Int($0.value) ?? 0, $0.key) }
             .sorted(by: <)
         let number = (others.last?.0 ?? 0) &+ 1
         return TableUpdate(
-            properties: [self.key: String(number)],
+            properties: self.properties.merging([self.key: String(number)]) { $1 },
             removals: others.dropLast(Self.batchLimit - 1).map(\.1)
         )
     }

@@ -1,8 +1,10 @@
 internal import Columns
 internal import ConnectorKit
 internal import ObjectStorage
+internal import RecordCodecs
 internal import Synchronization
 internal import TableKit
+internal import WireFormat
 
 /// The sink of a stream, which adds one snapshot for each checkpoint that has output.
 final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
@@ -10,9 +12,6 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
 
     private let target: SinkTarget
     private let queue = Mutex<TimedCommits?>(nil)
-
-    /// Whether the stream has no checkpoint of its own, although it may start from a savepoint.
-    private let isFirstRun = Atomic(false)
 
     init(_ target: SinkTarget) { self.target = target }
 
@@ -22,7 +21,8 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
 
     var sinkCapabilities: SinkCapabilities {
         .init {
-            ($0.probe, $0.checkpointInterval, $0.constraints) = (self.probe, self.checkpointInterval, self)
+            ($0.probe, $0.checkpointInterval) = (self.probe, self.checkpointInterval)
+            $0.writerMarkers = WriterMarkers(writer: self.writer, record: self.record)
             $0.staging = DeliveryStaging(ticket: self.tableUUID, reaches: self.reaches)
         }
     }
@@ -37,10 +37,7 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     }
 
     func makeEncoder() -> any RowEncoder { FrameEncoder(self.target) }
-    func prepareStream() throws(ConnectorError) {
-        self.isFirstRun.store(true, ordering: .relaxed)
-        try self.target.prepare()
-    }
+    func prepareStream() throws(ConnectorError) { try self.target.prepare() }
 
     /// Requires the table, because a new one would lack the stream's earlier rows.
     func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
@@ -104,13 +101,21 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     }
 }
 
-extension IcebergStreamSink: ConstrainedSink {
-    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String] {
-        guard self.isFirstRun.load(ordering: .relaxed) else { return [] }
-        let names = try self.target.writing { () throws(QueryError) in try self.target.table().metadata.properties.keys
+/// The markers of the runs that have written the table, which are properties that a run sets with its snapshots.
+extension IcebergStreamSink {
+    private static let inputPrefix: String = "weir.input."
+
+    @Sendable private func writer(of input: String) throws(ConnectorError) -> Int64? {
+        let metadata = try self.target.writing { () throws(QueryError) in try self.target.table().metadata }
+        let current: JSONValue? = metadata.document["snapshots"]?.arrayElements?.first {
+            $0["snapshot-id"]?.integerValue == metadata.currentSnapshotID
         }
-        guard names.contains(where: { $0.hasPrefix(CommitMarker.streamPrefix) }) else { return [] }
-        return ["another run has written to the \(self.summary), so any input that both runs read appears twice in it"]
+        guard let current, current["summary"]?["total-records"]?.integerValue != 0 else { return nil }
+        return metadata.properties[Self.inputPrefix + input].flatMap { Int64($0) }
+    }
+
+    @Sendable private func record(_ input: String, writer: Int64) {
+        self.target.writerProperties.withLock { $0[Self.inputPrefix + input] = String(writer) }
     }
 }
 
@@ -219,9 +224,8 @@ final class SnapshotDelivery: CapableDelivery {
             try files.add([SinkPart(partition: 0, attempt: 0, bytes: bytes, token: fields[2])])
         }
         if !receipts.isEmpty { try files.checkAreVisible(in: table) }
-        self.pending = (
-            checkpoint, files, CommitMarker(stream: self.key, from: self.marker, checkpoint: checkpoint, digest: digest)
-        )
+        let marker = CommitMarker(stream: self.key, from: self.marker, checkpoint: checkpoint, digest: digest)
+        self.pending = (checkpoint, files, marker.adding(self.target.writerProperties.withLock { $0 }))
     }
 
     /// Writes a worker's data files for the snapshot in the ticket, and returns their digest, size and manifests.

@@ -11,6 +11,9 @@ internal import TableKit
 final class SinkTarget: Sendable {
     let address: TableAddress
     let fields: [Field]
+
+    /// The properties that identify a stream's run, which each of its commits sets.
+    let writerProperties = Mutex<[String: String]>([:])
     private let loaded = Mutex<LoadedTable?>(nil)
 
     init(_ address: TableAddress, fields: [Field]) { (self.address, self.fields) = (address, fields) }

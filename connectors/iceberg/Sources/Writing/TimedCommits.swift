@@ -77,7 +77,8 @@ final class TimedCommits: Sendable {
         defer { writer.discard() }
         while let frames = try reader.next() { try writer.write(frames) }
         let staged = try writer.finish()
-        try staged.commit(to: self.target.address.catalog, marker: CommitMarker(batch: String(staged.snapshotID)))
+        let marker = CommitMarker(batch: String(staged.snapshotID)).adding(self.target.writerProperties.withLock { $0 })
+        try staged.commit(to: self.target.address.catalog, marker: marker)
     }
 
     /// Stores frames, or returns false if too many are waiting.

@@ -28,6 +28,7 @@ struct TopicDirectory: ~Copyable {
     private let configuration: KafkaConfiguration
     private var limit: TimeLimit
     private let createsTopics: Bool
+    private let group: String?
     private let notify: @Sendable (String) -> Void
 
     /// Creates the client, which connects in the background.
@@ -36,12 +37,13 @@ struct TopicDirectory: ~Copyable {
     /// `notify` is called with the reason whenever a request is retried.
     init(
         _ configuration: KafkaConfiguration,
+        group: String? = nil,
         createsTopics: Bool = false,
         seesUncommitted: Bool = false,
         timeout: Duration = timeout,
         notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) {
-        var observer = ConsumerProperties.observer(group: configuration.group)
+        var observer = ConsumerProperties.observer(group: group ?? configuration.group)
         if seesUncommitted { observer["isolation.level"] = "read_uncommitted" }
         // Use the producer properties, so that conflicting settings are detected here.
         let properties =
@@ -51,7 +53,7 @@ struct TopicDirectory: ~Copyable {
         self.client = try KafkaClient(createsTopics ? .producer : .observer, configuration, properties: properties)
         self.configuration = configuration
         self.limit = TimeLimit(timeout)
-        self.createsTopics = createsTopics
+        (self.createsTopics, self.group) = (createsTopics, group ?? configuration.group)
         self.notify = notify
     }
 
@@ -145,11 +147,22 @@ struct TopicDirectory: ~Copyable {
 
     /// Returns the group's committed offset for each partition, or nil if it has none.
     func committedPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64?] {
-        let attempt = "read the offsets of group \(self.configuration.group ?? "")"
+        let attempt = "read the offsets of group \(self.group ?? "")"
         let nowhere = Int64(RD_KAFKA_OFFSET_INVALID)
         return try unsafe self.positions(of: partitions, asking: nowhere, attempt) { list, milliseconds in
             guard self.client.notices.groupDenial == nil else { return RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED }
             return unsafe rd_kafka_committed(self.client.handle, list, milliseconds)
+        }
+    }
+
+    /// Sets the group's offset for a partition.
+    func commit(_ offset: Int64, for partition: TopicPartition) throws(ConnectorError) {
+        try self.ask("set the offset of group \(self.group ?? "")", silence: "its coordinator is not responding") { _ in
+            var list = TopicPartitionList(capacity: 1)
+            list.append(partition, offset: offset)
+            let isAsynchronous: Int32 = 0
+            let code = unsafe list.withPointer { unsafe rd_kafka_commit(self.client.handle, $0, isAsynchronous) }
+            return code == RD_KAFKA_RESP_ERR_NO_ERROR ? list.firstFailure : KafkaFailure(code)
         }
     }
 

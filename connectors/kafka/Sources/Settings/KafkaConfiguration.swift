@@ -19,10 +19,12 @@ struct KafkaConfiguration: Sendable {
         ),
     ]
 
+    static let brokersDefaults: [String] = ["kafka.brokers", "kafka.bootstrap.servers"]
+
     /// The validation rule that requires brokers to be specified, either in the program or as a default at run time.
     static let brokersNeed = SettingNeed(
         "brokers",
-        defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
+        defaults: Self.brokersDefaults,
         predicate: "has no brokers specified",
         help: "set :brokers \"host:port\", or run with -D kafka.brokers=host:port; only 'weir run' has --dev-broker"
     )

@@ -12,6 +12,13 @@ extension KafkaConnector: OptionTranslator {
             "properties.bootstrap.servers": "brokers", "properties.group.id": "group", "topic-pattern": "topic_pattern",
         ]
         (traits.isUnbounded, traits.hasUpserts, traits.isReplayable) = (true, true, true)
+        (traits.hasWriterMarkers, traits.serverSettings) = (true, ["brokers"] + KafkaConfiguration.brokersDefaults)
+        traits.newJobInput = { call in
+            switch try? StartPosition(call, group: "") {
+            case .latest, .committed, .committedOrLatest: .later
+            case .earliest, .time, nil: .all
+            }
+        }
         return declaration.with(traits)
     }
 

@@ -75,6 +75,8 @@ extension KafkaSink: CapableSink {
         return .init {
             $0.probe = self.probe
             $0.outputEnds = self.witness.outputEnds
+            let groups = WriterGroups(topic: self.topic, configuration: self.configuration)
+            $0.writerMarkers = WriterMarkers(writer: groups.writer, record: groups.record)
             $0.sharing = WriterSharing(join: { _, _ in
                 self.witness.start(self.configuration)
                 return true

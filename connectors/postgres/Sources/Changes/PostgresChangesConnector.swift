@@ -33,6 +33,7 @@ package struct PostgresChangesConnector: TableConnector {
                 traits.argumentOption = "table_name"
                 traits.aliases = ["slot_name": "slot", "publication_name": "publication", "username": "user"]
                 (traits.hasTypedRows, traits.isUnbounded, traits.hasUpserts) = (true, true, true)
+                traits.serverSettings = ["url", "postgres.url"]
             }
         )
     ]

@@ -14,7 +14,11 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     }
 
     var summary: String { self.target.address.description }
-    var sinkCapabilities: SinkCapabilities { .init { ($0.probe, $0.constraints) = (self.probe, self) } }
+    var sinkCapabilities: SinkCapabilities {
+        let rows = WriterRows(target: self.target)
+        let markers = WriterMarkers(writer: rows.writer, record: rows.record)
+        return .init { ($0.probe, $0.constraints, $0.writerMarkers) = (self.probe, self, markers) }
+    }
     var recordForm: OutputForm { .lines }
     var wantsExactlyOnce: Bool? { self.target.address.call.boolean("exactly-once") }
 
@@ -49,7 +53,7 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
 }
 
 extension PostgresStreamSink: ConstrainedSink {
-    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String] {
+    func warnings(among sinks: [any ConstrainedSink]) throws(ConnectorError) -> [String] {
         let address = self.target.address
         do throws(PostgresError) {
             let table = try self.target.table()
@@ -58,7 +62,6 @@ extension PostgresStreamSink: ConstrainedSink {
             where sink !== self && sink.target.address.server.description == address.server.description {
                 others.append(try sink.target.table().relation.oid)
             }
-            let updates = self.target.schema == nil ? address.call.boolean("changes") == true : !table.keyNames.isEmpty
             let unlogged = """
                 SELECT oid::regclass FROM pg_catalog.pg_class
                 WHERE oid IN (\(CapturedTable.tree(of: [table.relation.oid]))) AND relkind = 'r' AND relpersistence = 'u' LIMIT 1
@@ -78,12 +81,7 @@ extension PostgresStreamSink: ConstrainedSink {
                             + "does not write those rows again; run ALTER TABLE \(name) SET LOGGED"
                     )
                 }
-                guard isNewJob, updates, try connection.value("SELECT 1 FROM \(table.relation.quoted) LIMIT 1") != nil
-                else { return warnings }
-                let kept =
-                    "\(address) already has rows, and those that the job does not write remain; if that is not intended, "
-                    + "run TRUNCATE \(table.relation) and start the job without its checkpoints"
-                return warnings + [kept]
+                return warnings
             }
         } catch {
             throw self.target.error(error)

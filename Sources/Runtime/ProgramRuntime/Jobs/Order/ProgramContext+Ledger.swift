@@ -13,6 +13,11 @@ struct BatchSubmission: Sendable {
     /// The key of the job, or nil if it is not recorded.
     var key: String?
 
+    var code: BatchLedger.Code?
+
+    /// Whether an earlier run has written the output with other functions or other input.
+    var hasChanged: Bool = false
+
     /// The record of the earlier run whose output is still valid.
     var finished: BatchLedger.Entry?
 
@@ -31,6 +36,9 @@ struct BatchRuns {
     var isInHandler = false
     var storeSinkCount = 0
     var history = RoundHistory()
+
+    /// The ``BatchLedger/Code/job`` of the last job that writes each output.
+    var writers: [JobFootprint.Output: UInt64] = [:]
     var originalInputs = OriginalInputs()
 
     /// A hash of the arguments of all jobs so far, or nil before the first job with parameters.
@@ -80,9 +88,13 @@ extension ProgramContext {
         }
         guard let recorder = self.options.streaming.batches, !batch.isFromHandler else { return batch }
         let names: [String] = [definition.name] + (definition.inputs + definition.sinks).flatMap(\.names)
-        let key: String = recorder.nextKey(names + self.identity(of: arguments))
-        batch.key = key
         let footprint: JobFootprint = definition.footprint(stopsWhenIdle: false)
+        let code: BatchLedger.Code = self.code(of: definition, footprint)
+        let (key, hasChanged) = recorder.ledger.version(
+            of: recorder.nextKey(names + self.identity(of: arguments)),
+            with: code
+        )
+        (batch.key, batch.code, batch.hasChanged) = (key, code, hasChanged)
         let hasRounds: Bool = !self.program.jobsWithParameters.isEmpty
         self.batchRuns.withLock { $0.originalInputs.add(footprint, key: key, matchesWildcards: hasRounds) }
         guard let entry = recorder.ledger[key], entry.isFinished else { return batch }
@@ -99,6 +111,29 @@ extension ProgramContext {
             _ = try? self.connectors.makeSink(call.settings(overwriting: false))
         }
         return batch
+    }
+
+    /// Returns the version of a job, which includes those of the earlier jobs whose output it reads.
+    private func code(of definition: ProgramDefinition, _ footprint: JobFootprint) -> BatchLedger.Code {
+        let own: UInt64 = CodeFingerprint.batchJob(definition.optionValues, parameters: self.options.parameters)
+        let job: UInt64 = self.batchRuns.withLock { runs in
+            let upstream: [UInt64] = runs.writers.filter { footprint.reads($0.key) }.values.sorted()
+            let hash: UInt64 = CheckpointManifest.hash("\([own] + upstream)".utf8)
+            for output in footprint.outputs { runs.writers[output] = hash }
+            return hash
+        }
+        let program: UInt64 = CheckpointManifest.hash(self.source.bytes) ^ RunOrigin.hash(of: self.options.parameters)
+        return BatchLedger.Code(program: program, job: job)
+    }
+
+    /// Refuses a changed job that would add its output to that of its earlier version.
+    func checkCanRunAgain(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) {
+        let outputs: [JobFootprint.Output] = definition.footprint(stopsWhenIdle: false).outputs
+        guard let kept = outputs.first(where: { !$0.isDirectory }) else { return }
+        let message: String =
+            "job \(definition.name) has changed since an earlier run wrote \(kept.summary), which keeps that output; undo "
+            + "the change, or rename the job to run it again"
+        throw EvaluationError(.host(message: message), at: range)
     }
 
     /// Returns whether all outputs of a finished job are local directories that do not have its files.
@@ -190,6 +225,7 @@ extension ProgramContext {
         var attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
         let directories: [String] = definition.directories
         attempt?.directories = directories
+        attempt?.entry.code = batch.code
         attempt?.entry.overwrittenReaders = self.batchRuns.withLock { $0.originalInputs.readers(of: directories) }
         let caller = ConnectorCaller(
             outputID: attempt?.entry.outputID ?? proposed,

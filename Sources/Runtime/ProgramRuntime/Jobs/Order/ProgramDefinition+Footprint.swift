@@ -28,6 +28,12 @@ extension ProgramDefinition {
         return footprint
     }
 
+    /// The name of a map that the job writes, if it writes nothing but maps.
+    package var onlyMap: String? {
+        let sinks: [ConnectorCall] = self.sinks
+        return sinks.allSatisfy { $0.name == StoreConnector.map.rawValue } ? sinks.first?.names.first : nil
+    }
+
     /// The directories that the job writes if it is a stream, including those of late and rejected records.
     package var streamDirectories: [String] {
         if case .stream = self { self.sinks.compactMap(\.outputDirectory) } else { [] }
@@ -67,26 +73,11 @@ extension ConnectorCall {
         self.options.contains { $0.name == name && $0.value == .boolean(true) }
     }
 
-    /// Returns the absolute form of a path, with `.` and `..` removed and symbolic links resolved as far as the path
-    /// exists.
-    private static func canonical(_ path: String) -> String {
-        if let url = ObjectURL(path) { return String("\(url.with(key: url.folderPrefix))".dropLast()) }
-        var resolved = path.hasPrefix("/") ? "" : PathCalls.real(".") ?? "."
-        for name in path.split(separator: "/") where name != "." {
-            if name == ".." {
-                resolved = String(resolved[..<(resolved.lastIndex(of: "/") ?? resolved.startIndex)])
-            } else {
-                resolved = PathCalls.real("\(resolved)/\(name)") ?? "\(resolved)/\(name)"
-            }
-        }
-        return resolved.isEmpty ? "/" : resolved
-    }
-
     fileprivate var footprintInputs: [JobFootprint.Input] {
         // `table` and `changes` are wrappers around another connector call.
         if case .connector(let inner)? = self.arguments.first { return inner.footprintInputs }
         if let files = FilePatterns(self.settings(overwriting: false)) {
-            return files.patterns.map { .files(Self.canonical($0), isRecursive: files.isRecursive) }
+            return files.patterns.map { .files(StreamCalls.canonical($0), isRecursive: files.isRecursive) }
         }
         if self.isTable { return self.names.map { .table($0) } }
         if self.hasMessages { return self.names.map { self.isSet("pattern") ? .topics($0) : .topic($0) } }
@@ -98,7 +89,7 @@ extension ConnectorCall {
     }
 
     fileprivate var footprintOutput: JobFootprint.Output? {
-        if let directory = self.outputDirectory { return .directory(Self.canonical(directory)) }
+        if let directory = self.outputDirectory { return .directory(StreamCalls.canonical(directory)) }
         guard let name = self.names.first else { return nil }
         if self.isTable { return .table(name) }
         if self.hasMessages { return .topic(name) }

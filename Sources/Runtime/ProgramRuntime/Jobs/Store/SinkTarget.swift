@@ -93,6 +93,7 @@ final class SinkTarget: Sendable {
         self.store = store
     }
 
+    var isMap: Bool { if case .map = self.kind { true } else { false } }
     var isQueue: Bool { if case .queue = self.kind { true } else { false } }
 
     var summary: String {

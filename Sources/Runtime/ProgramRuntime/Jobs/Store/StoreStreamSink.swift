@@ -1,7 +1,7 @@
-internal import JobExecution
 internal import ConnectorKit
 internal import DataCore
 internal import DataService
+internal import JobExecution
 
 /// A stream sink that writes to a map, a queue or an actor type.
 struct StoreStreamSink: ExactlyOnceSink {
@@ -156,8 +156,26 @@ private final class DirectWriter: StreamWriter {
 
 extension StoreStreamSink: CapableSink {
     var sinkCapabilities: SinkCapabilities {
-        .init { ($0.validate, $0.existingEntriesWarning) = (self.validate, self.existingEntriesWarning) }
+        let markers = WriterMarkers(writer: self.writer, record: self.record)
+        return .init { ($0.validate, $0.writerMarkers) = (self.validate, markers) }
     }
 
-    func existingEntriesWarning() -> String? { self.target.existingEntriesWarning() }
+    private func markerKey(of input: String) throws(StoreFailure) -> DataKey {
+        try SinkTarget.markerKey("input \(input) \(StreamCalls.hash(self.summary))")
+    }
+
+    @Sendable private func writer(of input: String) throws(ConnectorError) -> Int64? {
+        let row: DataStore.Row? = try self.target.writing { () throws(StoreFailure) in
+            try self.target.client().row(try self.markerKey(of: input))
+        }
+        guard let row, !self.target.isMap || self.target.hasEntries != false else { return nil }
+        return Int64(String(decoding: row.value, as: UTF8.self))
+    }
+
+    @Sendable private func record(_ input: String, writer: Int64) throws(ConnectorError) {
+        try self.target.writing { () throws(StoreFailure) in
+            let (key, value) = (try self.markerKey(of: input), Array(String(writer).utf8))
+            _ = try self.target.client().commit(DataTransaction(operations: [.set(key, value, milliseconds: nil)]))
+        }
+    }
 }

@@ -107,7 +107,9 @@ package final class StreamJob: Sendable {
         // A changed view is rebuilt unless its state remains valid.
         if options.view == nil, !stream.operatorShapes.isEmpty {
             let hash: UInt64 = CheckpointManifest.hash(source.bytes)
-            fingerprints[CodeFingerprint.owner(CodeFingerprint.program)] = [CodeFingerprint.text: hash]
+            fingerprints[CodeFingerprint.owner(CodeFingerprint.program)] = [
+                CodeFingerprint.text: hash, CodeFingerprint.parameters: options.parameterHash,
+            ]
         }
         self.fingerprints = fingerprints
         var paced = options

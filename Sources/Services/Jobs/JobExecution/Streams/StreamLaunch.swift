@@ -14,6 +14,8 @@ package struct StreamLaunch: Sendable {
     private let settings: RunSettings
     private let observer: any RunObserver
     private let trace: SpanParent?
+    private var identity: StreamIdentity = StreamIdentity()
+    private var parameterHash: UInt64 = 0
 
     package init(
         _ id: JobID,
@@ -25,6 +27,14 @@ package struct StreamLaunch: Sendable {
     ) {
         (self.id, self.source, self.streaming) = (id, source, streaming)
         (self.settings, self.observer, self.trace) = (settings, observer, trace)
+    }
+
+    /// Returns the launch of the stream with the given sources and sinks.
+    package func identified(by calls: StreamCalls, parameters: [String: String]) -> StreamLaunch {
+        var launch: StreamLaunch = self
+        launch.identity = calls.identity(parameters: parameters)
+        launch.parameterHash = RunOrigin.hash(of: parameters)
+        return launch
     }
 
     /// Creates one incarnation, for which `adjust` sets the options that only one language has.
@@ -41,6 +51,7 @@ package struct StreamLaunch: Sendable {
         options.inform = { observer.log(.info, "stream \(name) \($0)") }
         options.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
         options.sampled = self.streaming.sampled
+        (options.identity, options.parameterHash) = (self.identity, self.parameterHash)
         adjust(&options)
         var distribution = distribution
         distribution?.settings.incarnation = incarnation

@@ -55,6 +55,22 @@ package struct StreamOptions: Sendable {
     /// Whether checkpointed state that no longer maps to an operator of the job may be dropped.
     package var allowsDrop = false
 
+    /// Whether state is kept although the definitions that computed it have changed.
+    var keepsState: Bool = false
+
+    /// Whether a stream without a checkpoint may start although another run has written its sinks.
+    var startsOver: Bool = false
+
+    var identity: StreamIdentity = StreamIdentity()
+    var origin: RunOrigin?
+    var ownJob: OwnJob?
+
+    /// The number by which sinks refer to this run, unless it has a job in a cluster or a ``StoredIdentity``.
+    var writer: Int64 = 1
+
+    /// The ``RunOrigin/hash(of:)`` of the program's parameters.
+    var parameterHash: UInt64 = 0
+
     /// Whether a source is a materialized view, each of whose checkpoints is one transaction.
     package var readsViews = false
 

@@ -1,8 +1,8 @@
 internal import ConnectorKit
-internal import JobsCore
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
+internal import JobsCore
 internal import Pieces
 internal import Platform
 internal import Storage
@@ -12,7 +12,11 @@ internal import WorkerService
 struct StreamRecovery {
     private(set) var manifest: CheckpointManifest?
     private(set) var start = StreamStart()
-    private(set) var splits: [String: SplitProgress] = [:]
+    var resumed: ResumedSplits = ResumedSplits()
+    var splits: [String: SplitProgress] { self.resumed.byName }
+
+    /// The identity that an earlier run has stored in the state directory.
+    private(set) var identity: StoredIdentity?
 
     /// The lock that prevents other runs from using the state directory.
     private var lock: DirectoryLock?
@@ -29,7 +33,7 @@ struct StreamRecovery {
     /// A warning that a newer checkpoint was skipped because it is damaged.
     private(set) var note: String?
 
-    /// A warning that the restored state was computed with different parameters or definitions.
+    /// A warning that the restored state of a view was computed with different definitions.
     private(set) var changedDefinitions: String?
 
     /// A note that windows have gained or lost aggregates.
@@ -47,6 +51,7 @@ struct StreamRecovery {
         }
         do {
             if let directory = job.options.stateDirectory {
+                if job.options.origin != nil { _ = try PrivateDisk.claim(directory) }
                 recovery.lock = try DirectoryLock(directory)
                 guard recovery.lock != nil else {
                     recovery.problem = ConnectorError(
@@ -58,6 +63,7 @@ struct StreamRecovery {
                     return recovery
                 }
             }
+            recovery.identity = job.options.stateDirectory.flatMap { StoredIdentity(in: $0) }
             (recovery.retained, recovery.lastNumber) = try store.list()
             recovery.start.lastNumber = recovery.lastNumber
         } catch {
@@ -102,8 +108,11 @@ struct StreamRecovery {
         for number in numbers {
             do {
                 let manifest = try store.manifest(number)
-                let comparison = Self.comparison(of: manifest, with: job)
-                let positions = Dictionary(manifest.splits.map { ($0.name, $0.position) }) { $1 }
+                let isSame: Bool = isOwn && job.options.identity.continues(self.identity?.keys ?? [])
+                let comparison = Self.comparison(of: manifest, with: job, isSameStream: isSame)
+                let renamed: [String: String] = job.options.identity.renamedSources(since: manifest.sourceInputs)
+                let resumed = ResumedSplits(of: manifest, renamed: renamed)
+                let positions: [String: Int64] = resumed.byName.mapValues(\.position)
                 let advice = job.endpoints.sources.hasReadSnapshot(at: positions) ? SnapshotAdvice.text : nil
                 if let refusal = comparison.refusal(
                     snapshotAdvice: advice,
@@ -124,11 +133,11 @@ struct StreamRecovery {
                 )
                 self.start.watermark = manifest.watermark
                 self.manifest = manifest
-                self.changedDefinitions = comparison.warning(isQuery: job.stream.external != nil)
+                self.changedDefinitions = job.options.view == nil ? nil : comparison.viewWarning
                 self.changedAggregates = comparison.note
                 self.changedProgram = comparison.programNote
                 self.operatorsWithGaps = self.start.state?.operatorsWithGaps(in: job.stream) ?? []
-                for split in manifest.splits { self.splits[split.name] = split }
+                self.resumed = resumed
                 if !damages.isEmpty {
                     self.note = "resumed from checkpoint \(number): \(damages.joined(separator: "; "))"
                 }
@@ -159,23 +168,34 @@ struct StreamRecovery {
         return store
     }
 
-    private static func comparison(of manifest: CheckpointManifest, with job: StreamJob) -> StateComparison {
+    private static func comparison(
+        of manifest: CheckpointManifest,
+        with job: StreamJob,
+        isSameStream: Bool
+    ) -> StateComparison {
         let stream = job.stream
         // The workers of an earlier release would not convert the windows.
         let signatures = CheckpointFormats.hasSections ? manifest.signatures : StateSignatures(manifest.operators)
-        var stored = StateComparison.Side(manifest.job, signatures, parallelism: manifest.parallelism)
+        var stored = StateComparison.Side(
+            isSameStream ? stream.name : manifest.job,
+            signatures,
+            parallelism: manifest.parallelism
+        )
         (stored.fingerprints, stored.channelIDs) = (manifest.fingerprints, manifest.channelIDs)
         (stored.ownerIDs, stored.hasDiscardedState) = (
             Set(manifest.owners.map(\.operatorID)), manifest.hasDiscardedState
         )
+        stored.occupiedIDs = Set(manifest.pieces.filter { $0.keyCount > 0 }.map(\.owner.operatorID))
         stored.operatorsWithGaps = manifest.operatorsWithGaps
         var program = StateComparison.Side(stream.name, stream.signatures, parallelism: stream.parallelism)
-        program.fingerprints = job.fingerprints
+        (program.fingerprints, program.isQuery) = (job.fingerprints, stream.external != nil)
         program.hasSeparateTables = job.options.view?.tableNumbers.isEmpty == false
         if !stored.channelIDs.isEmpty {
             program.channelIDs = Set((0..<stream.stageCount).map { stream.channelsID(before: $0) })
         }
-        return StateComparison(manifest.number, stored, with: program, allowsDrop: job.options.allowsDrop)
+        // A changed view is rebuilt unless its state remains valid.
+        let (allowsDrop, keepsState) = (job.options.allowsDrop, job.options.keepsState || job.options.view != nil)
+        return StateComparison(manifest.number, stored, with: program, allowsDrop: allowsDrop, keepsState: keepsState)
     }
 }
 

@@ -188,13 +188,13 @@ extension StreamRunner {
         store.removeLeftovers()
     }
 
-    /// Returns whether the external stages finished before the given checkpoint, either in this run or in the run from
+    /// Returns whether the stages finished before the given checkpoint, either in this run or in the run from
     /// which it resumed.
     ///
     /// A barrier reaches all stages or none, so a checkpoint without a barrier contains only the snapshots of finished
     /// subtasks.
     private func hasDiscardedState(at number: Int64) -> Bool {
-        guard self.job.stream.external != nil else { return false }
+        guard self.job.stream.external != nil || !self.job.stream.operatorShapes.isEmpty else { return false }
         let wasDiscarded = self.job.stream.operatorShapes.keys.contains {
             self.recovery.start.state?.hasDiscarded($0) == true
         }
@@ -218,6 +218,7 @@ extension StreamRunner {
         manifest.warnings = self.job.warnings.current.all.filter(\.isPermanent)
         self.job.addMismatches(to: &manifest)
         for (name, ends) in self.job.outputEnds { manifest[endsOf: name] = ends.current() }
+        manifest.sourceInputs = self.job.options.identity.sources
         manifest.operators = self.job.stream.operatorShapes
         manifest.aggregateShapes = self.job.stream.aggregateShapes
         manifest.operatorsWithGaps = self.recovery.operatorsWithGaps

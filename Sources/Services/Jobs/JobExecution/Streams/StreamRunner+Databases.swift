@@ -33,10 +33,9 @@ extension StreamRunner {
 
     func warnOfConstraints() throws(ConnectorError) {
         let sinks = self.job.endpoints.sinks.compactMap { $0.sink.capabilities.constraints }
-        let isNew = self.recovery.start.state == nil
         for sink in sinks {
             let warnings = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
-                try sink.warnings(among: sinks, isNewJob: isNew)
+                try sink.warnings(among: sinks)
             }
             for warning in warnings { self.job.warnings.report(HealthWarning(.output, .problem, warning)) }
         }

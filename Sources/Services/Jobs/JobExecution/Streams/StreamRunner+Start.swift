@@ -11,14 +11,12 @@ internal import WorkerService
 
 /// The startup of a stream, which may wait for external systems.
 extension StreamRunner {
-    /// Rejects further input for external stages that discarded their state when an earlier run ended.
+    /// Rejects further input for stages that discarded their state when an earlier run ended.
     ///
     /// Their results would silently ignore the earlier input.
     func refuseDiscardedState(_ splits: [AssignedSplit]) throws(ConnectorError) {
         guard let state = self.recovery.start.state else { return }
-        let names = self.job.stream.graph.stages.filter { $0.external != nil && state.hasDiscarded($0.name) }.map(
-            \.name
-        )
+        let names: [String] = self.job.stream.operatorShapes.keys.filter(state.hasDiscarded).sorted()
         guard !names.isEmpty, !splits.isEmpty || !self.job.endpoints.sources.areBounded else { return }
         let advice =
             self.transactionalGroups.isEmpty
@@ -37,41 +35,55 @@ extension StreamRunner {
         !self.job.options.allowsDrop && self.job.endpoints.sources.excludes(split)
     }
 
-    /// Warns if the input differs from that of the checkpoint, so that records may be read twice or not at all.
-    func warnOfChangedInput(_ found: [FoundSplit]) {
+    /// Refuses to resume if a file differs from that of the checkpoint, so that some of its records would not be read.
+    func refuseChangedInput(_ found: [FoundSplit]) throws(ConnectorError) {
         let sources = self.job.endpoints.sources
-        if self.job.options.allowsDrop, let name = self.recovery.splits.filter({ sources.excludes($1) }).keys.min() {
-            self.job.options.warn(
-                "--allow-drop discards the positions in removed topics, such as '\(name)'; a topic that is added again "
-                    + "is read from its beginning"
-            )
+        guard self.job.options.allowsDrop else {
+            guard let change = self.change(in: found) else { return }
+            let message: String = "cannot resume: \(change), or pass --allow-drop to continue without those records"
+            throw ConnectorError(.user, retry: .never, message)
         }
-        guard let note = self.change(in: found) else { return }
-        self.job.state.withLock { $0.note = $0.note.map { "\($0); \(note)" } ?? note }
+        guard let name = self.recovery.splits.filter({ sources.excludes($1) }).keys.min() else { return }
+        self.job.options.warn(
+            "--allow-drop discards the positions in removed topics, such as '\(name)'; a topic that is added again "
+                + "is read from its beginning"
+        )
     }
 
     private func change(in found: [FoundSplit]) -> String? {
         let (known, sources) = (self.recovery.splits, self.job.endpoints.sources)
-        let added = found.filter { known[$0.formerName ?? $0.name] == nil }
-        if let first = known.keys.min(), !found.isEmpty, added.count == found.count {
-            return "none of the inputs recorded in the checkpoint, such as '\(sources.title(ofSplit: first))', was "
-                + "found under the same name, so all input was read from the beginning; use the earlier names to "
-                + "resume from the recorded positions"
-        }
         // A split of an unbounded source is never finished, and that source accounts for its own lost input.
-        let missing = Set(known.keys).subtracting(found.map(\.name)).sorted()
-        if sources.areComplete, let name = missing.first(where: { !self.recovery.isFinished($0) }) {
-            return "the input '\(name)' has disappeared before it was read to its end"
+        let hasSameSources: Bool =
+            self.recovery.start.state?.manifest.sourceInputs.allSatisfy {
+                self.job.options.identity.sources.values.contains($0.value)
+            } ?? false
+        if sources.areComplete, hasSameSources, self.job.options.view == nil,
+            let name = Set(known.keys).subtracting(found.map(\.name)).filter({ !self.recovery.isFinished($0) }).min()
+        {
+            return "the input '\(name)' has disappeared before it was read to its end; restore it"
         }
-        if let old = missing.first(where: self.recovery.isFinished), let new = added.compactMap(\.split).first {
-            return "the input '\(old)' has disappeared since it was read, and '\(new.resource)' is new; if the input "
-                + "was rewritten, its records are now counted twice"
+        let changed: FoundSplit? = found.first { found in
+            guard let old = known[found.name], old.isFinished, let mark = old.recordTime else { return false }
+            return found.split.map { mark != $0.finishedMark } ?? false
         }
-        let changed = found.first { split in
-            guard let old = known[split.name], old.isFinished, let mark = old.recordTime else { return false }
-            return mark != split.split?.versionMark
-        }
-        return changed?.split.map { "the input '\($0.resource)' has changed since it was read, and is not read again" }
+        guard let resource = changed?.split?.resource, self.job.options.view == nil else { return nil }
+        return "the input '\(resource)' has changed since it was read; restore it, follow files that grow"
+    }
+
+    /// Refuses to resume if the output of a later checkpoint would be written again.
+    ///
+    /// Throws an error unless duplicates are allowed.
+    private func refuseRepetition(of marker: Int64?, from number: Int64) throws(ConnectorError) {
+        let consent = self.job.options.consent
+        let recovery = DeliveryRecovery(checkpoint: number, hasOutput: false, .marked(marker), recorded: nil, consent)
+        guard case .refuse(.duplicates(let newest)) = recovery else { return }
+        let what = newest == .max ? "the final output" : "the output of checkpoint \(newest)"
+        throw ConnectorError(
+            .user,
+            retry: .never,
+            "cannot resume from checkpoint \(number): \(what) already exists and would be duplicated; restore that "
+                + "checkpoint, or pass --allow-duplicates\(self.recovery.note.map { " (\($0))" } ?? "")"
+        )
     }
 
     /// Loads the lookup tables, in the background if an object store may delay them.
@@ -88,7 +100,6 @@ extension StreamRunner {
             // The names of new files must differ from those that the earlier run has used.
             return self.coordinator.skipNumbers(through: try self.takeOverSinks(from: manifest))
         }
-        if self.recovery.start.state == nil { try self.warnOfExistingEntries() }
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {
                 let isOfSavepoint = self.recovery.start.state != nil && sink.capabilities.writesFiles
@@ -116,15 +127,6 @@ extension StreamRunner {
                 try sink.resumeStream(keeping: tokens)
                 try sink.commitEpoch(tokens)
             }
-        }
-    }
-
-    private func warnOfExistingEntries() throws(ConnectorError) {
-        for (_, sink) in self.job.endpoints.sinks {
-            guard let check = sink.capabilities.existingEntriesWarning,
-                let warning = try self.job.waiting(for: sink.summary, check)
-            else { continue }
-            self.job.warnings.report(HealthWarning(.output, .problem, warning))
         }
     }
 

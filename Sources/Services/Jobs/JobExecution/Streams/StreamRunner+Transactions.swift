@@ -14,7 +14,7 @@ extension StreamRunner {
         // The name of a view's stream is unique, and identifies its slots when the view is dropped.
         if self.job.options.view != nil { return self.job.stream.name }
         do {
-            return "\(self.job.stream.name)-\(try store.lineage { String(SystemEntropy().next(), radix: 36) })"
+            return "\(self.deliveries.streamName)-\(try store.lineage { String(SystemEntropy().next(), radix: 36) })"
         } catch {
             throw ConnectorError(.external, retry: .never, "\(error)")
         }

@@ -47,7 +47,7 @@ struct StreamRunner {
     private var hasStopped = false
     private var discovery = SplitDiscovery()
     private var statusAt: Int64 = 0
-    let recovery: StreamRecovery
+    var recovery: StreamRecovery
     private(set) var witness: InputWitness?
 
     /// The obsolete checkpoints to remove when the stream ends.
@@ -75,7 +75,7 @@ struct StreamRunner {
     init(job: StreamJob) {
         self.job = job
         self.recovery = StreamRecovery.find(job)
-        self.deliveries = StreamDeliveries(job)
+        self.deliveries = StreamDeliveries(job, after: self.recovery)
         self.worker = job.makeExecution(
             endpoints: self.deliveries.endpoints,
             begin: self.recovery.start,
@@ -127,19 +127,21 @@ struct StreamRunner {
         var isPrepared = false
         do throws(ConnectorError) {
             if let problem = self.recovery.problem ?? self.deliveries.problem { throw problem }
+            try self.checkClaimsEarly()
             // List the input first, so that existing output is replaced only if there is something to read.
             let splits = try self.findSplits()
             self.unassignedSplits = self.recovery.splits.values.filter { $0.isFinished || self.keepsPosition(of: $0) }
                 .sorted { $0.name < $1.name }
-            try self.refuseDiscardedState(splits)
             let tables = try self.readTables()
             try self.prepare()
             isPrepared = true
+            try self.claimSinks()
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
             self.deliveries.noteSplits(count: splits.count)
             let newest = try self.deliveries.open(from: self.recovery.manifest, lastNumber: self.recovery.lastNumber)
             self.coordinator.skipNumbers(through: newest)
+            try self.refuseDiscardedState(splits)
             try self.releaseKeptOutput()
             self.prepareView(splits)
             try self.startThreads(tables, splits)
@@ -189,25 +191,9 @@ struct StreamRunner {
         }
     }
 
-    /// Refuses to resume if the output of a later checkpoint would be written again.
-    ///
-    /// Throws an error unless duplicates are allowed.
-    func refuseRepetition(of marker: Int64?, from number: Int64) throws(ConnectorError) {
-        let consent = self.job.options.consent
-        let recovery = DeliveryRecovery(checkpoint: number, hasOutput: false, .marked(marker), recorded: nil, consent)
-        guard case .refuse(.duplicates(let newest)) = recovery else { return }
-        let what = newest == .max ? "the final output" : "the output of checkpoint \(newest)"
-        throw ConnectorError(
-            .user,
-            retry: .never,
-            "cannot resume from checkpoint \(number): \(what) already exists and would be duplicated; restore that "
-                + "checkpoint, or pass --allow-duplicates\(self.recovery.note.map { " (\($0))" } ?? "")"
-        )
-    }
-
     var sinks: [(name: WrittenOutput.Sink, sink: any StreamSink)] { self.deliveries.endpoints.sinks }
 
-    private func findSplits() throws(ConnectorError) -> [AssignedSplit] {
+    private mutating func findSplits() throws(ConnectorError) -> [AssignedSplit] {
         let (job, known) = (self.job, self.recovery.splits.mapValues(\.position))
         job.endpoints.sources.reportWarnings { [warnings = job.warnings] in warnings.report($0) }
         let framings = job.stream.graph.sources.enumerated().flatMap { index, source in
@@ -220,7 +206,8 @@ struct StreamRunner {
                 job.state.withLock { $0.startWait = reason }
             }
         }
-        self.warnOfChangedInput(found)
+        self.recovery.resumed.match(found, of: job.endpoints.sources)
+        try self.refuseChangedInput(found)
         return found.filter { $0.split == nil || !self.recovery.isFinished($0.name) }.map { self.assigned($0) }
     }
 
@@ -407,10 +394,11 @@ struct StreamRunner {
         let upstream = self.drain.step(hasUpstream: hasUpstream, advance: advance, isStopping: isStopping, now: now)
         guard isStopping else { return self.isIdle(now) && upstream == .stop }
         if upstream == .timedOut {
-            self.job.options.warn(
-                "the stream did not catch up within \(UpstreamDrain.catchUpLimit / 1_000) s after its upstream jobs "
-                    + "ended, so it is being drained without reading the rest of their output"
-            )
+            let message: String =
+                "cannot drain the stream: it has not read the output of its upstream jobs \(UpstreamDrain.catchUpLimit / 1_000) s "
+                + "after their end; let it catch up before stopping it, or use --until-idle"
+            self.job.fail(JobFailure(ConnectorError(.external, retry: .never, message)))
+            return false
         }
         return upstream != .wait
     }

@@ -54,6 +54,18 @@ package struct StreamingOptions: Sendable {
     /// Whether state that the program no longer uses may be dropped.
     package var allowsDrop = false
 
+    /// Whether state is kept although the definitions that computed it have changed.
+    package var keepsState: Bool = false
+
+    /// Whether a stream without a checkpoint may start although another run has written its sinks.
+    package var startsOver: Bool = false
+
+    /// The program that `weir run` has started, or nil for any other run.
+    package var origin: RunOrigin?
+
+    /// The number by which sinks refer to this run, which all of its streams share.
+    private let writer: Int64 = SinkClaim.writer(from: SystemEntropy().next())
+
     /// Whether duplicate delivery of output is allowed.
     package var allowsDuplicates = false
 
@@ -130,6 +142,8 @@ extension StreamingOptions {
         options.batches = self.batches
         options.allowsDrop = self.allowsDrop
         options.allowsDuplicates = self.allowsDuplicates
+        (options.keepsState, options.startsOver) = (self.keepsState, self.startsOver)
+        (options.origin, options.ownJob, options.writer) = (self.origin, self.ownJob, self.writer)
         do { try self.download(name, &options, hasOwn: hasOwn) } catch {
             throw ConnectorError(.user, retry: .never, "cannot start from '\(self.remote?.name ?? "")': \(error)")
         }

@@ -1,6 +1,6 @@
 package import ClusterService
 internal import CoreTypes
-internal import JobsCore
+package import JobsCore
 internal import Locks
 internal import Platform
 
@@ -122,15 +122,15 @@ package struct CatalogClient {
     }
 
     /// Returns the job's current catalog entry, or nil if no leader could be reached.
-    func read() -> JobCatalog.Job? {
+    func read() -> JobCatalog.Job? { self.jobs(matching: JobCatalog.query(self.job))?.first }
+
+    /// Returns all jobs without their source text, or nil if the catalog cannot be read.
+    package func readAll() -> [JobCatalog.Job]? { self.jobs(matching: []) }
+
+    private func jobs(matching query: [UInt8]) -> [JobCatalog.Job]? {
         for _ in 0..<Self.tries {
-            guard
-                let reply = try? self.node.callAndWait(
-                    .query(JobCatalog.query(self.job)),
-                    group: JobCatalog.group
-                )
-            else { continue }
-            return JobCatalog.jobs(from: reply)?.first
+            guard let reply = try? self.node.callAndWait(.query(query), group: JobCatalog.group) else { continue }
+            return JobCatalog.jobs(from: reply)
         }
         return nil
     }

@@ -1,4 +1,5 @@
 package import JobExecution
+package import JobsCore
 
 /// The result of a node's analysis of a program before the node accepts it.
 package struct ProgramReview: Sendable {
@@ -10,6 +11,9 @@ package struct ProgramReview: Sendable {
 
     /// Whether the program has streams, whose state the cluster stores.
     package var definesStream = false
+
+    /// The identities of the streams that are known before the program runs, by their names.
+    package var streams: [String: StreamIdentity] = [:]
 
     /// Whether the program uses actors or the transactional store.
     package var keepsData = false

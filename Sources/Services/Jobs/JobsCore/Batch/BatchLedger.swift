@@ -6,6 +6,17 @@ internal import SimulationSwitch
 /// The ledger is a set of lines that only grows, so copies can be merged in any order. See
 /// `docs/decisions/0166-a-program-records-its-finished-batch-jobs.md`.
 package struct BatchLedger: Sendable {
+    /// The version of a job.
+    package struct Code: Hashable, Sendable {
+        let program: UInt64
+        package let job: UInt64
+
+        package init(program: UInt64, job: UInt64) { (self.program, self.job) = (program, job) }
+
+        /// An unchanged program has unchanged jobs, even if they capture a value such as the current time.
+        func isSame(as other: Code) -> Bool { self.program == other.program || self.job == other.job }
+    }
+
     /// The recorded facts about one job.
     package struct Entry: Hashable, Sendable {
         /// The name by which sinks recognise the job's commit.
@@ -35,6 +46,9 @@ package struct BatchLedger: Sendable {
         /// The ``UpstreamInput/total`` when the job last finished.
         package var upstream: Int64?
 
+        /// The hashes of the whole program and of what the job computes, or nil if they were not recorded.
+        package var code: Code?
+
         package init(outputID: String) { self.outputID = outputID }
 
         package var isFinished: Bool { self.counts != nil }
@@ -58,6 +72,7 @@ package struct BatchLedger: Sendable {
                 PercentEncoding.encode(name.utf8) { field.append($0) }
                 return String(decoding: field, as: UTF8.self)
             }
+            if let code { fields.append("h\(String(code.program, radix: 36)) \(String(code.job, radix: 36))") }
             if let upstream { fields.append("u\(upstream)") }
             fields.removeAll { field in field.utf8.contains { $0 < 0x20 } }
             return ([BatchLedger.prefix + self.outputID] + fields.sorted()).joined(separator: "\t")
@@ -120,6 +135,9 @@ package struct BatchLedger: Sendable {
             case "f": self.entries[index].counts = words.compactMap { Int64($0) }
             case "o": self.overwrittenReaders.insert(value)
             case "u": self.entries[index].upstream = Int64(value)
+            case "h":
+                let hashes: [UInt64] = words.compactMap { UInt64($0, radix: 36) }
+                if hashes.count == 2 { self.entries[index].code = Code(program: hashes[0], job: hashes[1]) }
             case "c":
                 guard words.count == 2, let name = PercentEncoding.decoded(words[1].utf8, plusIsSpace: false) else {
                     break
@@ -143,6 +161,16 @@ package struct BatchLedger: Sendable {
     package subscript(key: String) -> Entry? {
         let found = self.entries.filter { $0.keys.contains(key) }
         return found.first(where: \.isFinished) ?? found.first
+    }
+
+    /// Returns the key of a job's current version, and whether another version has started to commit.
+    package func version(of key: String, with code: Code) -> (key: String, hasChanged: Bool) {
+        let name: (Int) -> String = { $0 == 0 ? key : "\(key)v\($0)" }
+        guard self[key] != nil else { return (key, false) }
+        var last: Int = 0
+        while self[name(last + 1)] != nil { last += 1 }
+        let isSame: Bool = self[name(last)]?.code?.isSame(as: code) ?? true
+        return (name(isSame ? last : last + 1), !isSame)
     }
 
     /// Returns the output ID of a job, which is that of its earlier commit and never that of another job.

@@ -29,7 +29,7 @@ package struct JobFootprint: Hashable, Sendable {
             }
         }
 
-        var isDirectory: Bool { if case .directory = self { true } else { false } }
+        package var isDirectory: Bool { if case .directory = self { true } else { false } }
     }
 
     /// The inputs that the job reads only once, without seeing later changes.
@@ -43,6 +43,9 @@ package struct JobFootprint: Hashable, Sendable {
     package var isFinite = true
 
     package init() {}
+
+    /// Returns whether the job reads the output of another job once.
+    package func reads(_ output: Output) -> Bool { self.snapshots.contains { $0.reads(output) } }
 
     /// Returns the first of this job's outputs that any of the given inputs reads.
     package func output(readBy inputs: [Input]) -> Output? {

@@ -9,6 +9,9 @@ package import CoreTypes
 /// values.
 struct JobNotes: Hashable, Sendable {
     enum Name: String, CaseIterable {
+        case fromStart = "weir.from-start"
+        case journal = "weir.journal"
+        case keepState = "weir.keep-state"
         case labels = "weir.node-labels"
         case manager = "weir.manager"
         case outputs = "weir.outputs"
@@ -21,6 +24,7 @@ struct JobNotes: Hashable, Sendable {
         case replaces = "weir.replaces"
         case restart = "weir.restart"
         case restarts = "weir.restarts"
+        case routes = "weir.routes"
         case showsValues = "weir.shows-values"
         case sites = "weir.sites"
         case submittedAt = "weir.submitted-at"
@@ -116,6 +120,38 @@ extension JobSubmission {
     package var replacesRunning: Bool {
         get { self.notes[.replaces] != nil }
         set { self.notes[.replaces] = newValue ? "true" : nil }
+    }
+
+    /// Whether a stream without a checkpoint may start although an earlier run has written its sinks.
+    package var startsOver: Bool {
+        get { self.notes[.fromStart] != nil }
+        set { self.notes[.fromStart] = newValue ? "true" : nil }
+    }
+
+    /// Whether the streams keep state that other definitions have computed.
+    package var keepsState: Bool {
+        get { self.notes[.keepState] != nil }
+        set { self.notes[.keepState] = newValue ? "true" : nil }
+    }
+
+    /// Returns ``startsOver`` and ``keepsState`` of the job that has the given ``runParameters``.
+    package static func consent(in parameters: [String: String]) -> (startsOver: Bool, keepsState: Bool) {
+        (parameters[JobNotes.Name.fromStart.rawValue] != nil, parameters[JobNotes.Name.keepState.rawValue] != nil)
+    }
+
+    /// The ``StreamIdentity/keys`` of all streams, or nil if the program has no stream.
+    package var routes: Set<String>? {
+        get { self.notes[.routes].map { Set($0.split(separator: " ").map { String($0) }) } }
+        set { self.note(newValue?.sorted().prefix(Self.routeLimit).joined(separator: " "), as: .routes) }
+    }
+
+    /// The maximum number of ``routes``, which fit in one parameter.
+    private static let routeLimit: Int = 4_000
+
+    /// The earlier job whose top-level calls this job replays, because it continues the same program.
+    package var inheritedJournal: UInt64? {
+        get { self.notes[.journal].flatMap { UInt64($0) } }
+        set { self.note(newValue.map { String($0) }, as: .journal) }
     }
 
     /// Whether the values of the top-level forms are included in the printed output.

@@ -1,7 +1,7 @@
 internal import JobPlan
 package import Pieces
 
-/// The decision whether a program can resume from a checkpoint, and which of its state is then lost or in doubt.
+/// The decision whether a program can resume from a checkpoint, and which of its state is then lost.
 package struct StateComparison {
     /// The state that a checkpoint has, or that a program expects.
     package struct Side {
@@ -17,7 +17,11 @@ package struct StateComparison {
 
         /// The operators for which a checkpoint has pieces of state.
         package var ownerIDs: Set<String> = []
+
+        /// The operators whose pieces have entries, such as open windows.
+        package var occupiedIDs: Set<String> = []
         package var hasDiscardedState = false
+        package var isQuery: Bool = false
 
         /// The windows that have gained an aggregate, and may still have nulls in its place.
         package var operatorsWithGaps: Set<String> = []
@@ -34,6 +38,7 @@ package struct StateComparison {
     private let stored: Side
     private let program: Side
     private let allowsDrop: Bool
+    private let keepsState: Bool
 
     /// The signatures of the stored operators after their conversion, or none if their state is dropped as a whole.
     private let usable: [String: String]
@@ -44,8 +49,9 @@ package struct StateComparison {
     /// The windows whose state is converted to other aggregates.
     package let changes: [String: AggregateChange]
 
-    package init(_ number: Int64, _ stored: Side, with program: Side, allowsDrop: Bool) {
+    package init(_ number: Int64, _ stored: Side, with program: Side, allowsDrop: Bool, keepsState: Bool = false) {
         (self.number, self.stored, self.program, self.allowsDrop) = (number, stored, program, allowsDrop)
+        self.keepsState = keepsState
         let isDropped = allowsDrop && stored.hasDiscardedState || stored.job != program.job
         let converted: [String: String] = stored.signatures.shapes(convertedFor: program.signatures)
         self.changes = isDropped ? [:] : stored.signatures.changes(to: program.signatures)
@@ -62,22 +68,44 @@ package struct StateComparison {
             return (owner + "; choose another --state", false)
         }
         if let message = snapshotAdvice.flatMap(self.snapshotMismatch) { return (message, true) }
-        return (self.operatorMismatch ?? self.channelMismatch(prefix: channelsPrefix)).map { ($0, false) }
+        return (self.operatorMismatch ?? self.channelMismatch(prefix: channelsPrefix) ?? self.mixture).map {
+            ($0, false)
+        }
     }
 
-    /// Returns a warning if the restored state was computed with different parameters or definitions.
-    package func warning(isQuery: Bool) -> String? {
-        let changes =
-            [self.changedDefinitions, isQuery ? self.addedOperators : nil].compactMap(\.self) + self.removedTimers
-            + self.aggregatedGaps
-        return changes.isEmpty ? nil : changes.joined(separator: "; ")
+    /// A warning if the restored state of a view was computed with different definitions.
+    package var viewWarning: String? {
+        let changed: String? = self.changedDefinitions(of: self.stored.ownerIDs) { id, hasOtherAggregates in
+            self.difference(of: id, hasOtherAggregates).all
+        }
+        let texts: [String] = [changed, self.addedOperators].compactMap(\.self)
+        return texts.isEmpty ? nil : texts.joined(separator: "; ")
+    }
+
+    /// The reason why the results would combine values of different meanings, or lack earlier input.
+    private var mixture: String? {
+        guard !self.keepsState else { return nil }
+        let changed: String? = self.changedDefinitions(of: self.stored.occupiedIDs) { id, hasOtherAggregates in
+            self.difference(of: id, hasOtherAggregates).incompatible
+        }
+        let added: String? = self.program.isQuery && !self.allowsDrop ? self.addedOperators : nil
+        return (changed ?? added ?? self.aggregatedGaps.first).map {
+            "cannot resume: \($0); undo the change, start again without the stored state, or pass --keep-state to "
+                + "accept that"
+        }
+    }
+
+    private func difference(of id: String, _ hasOtherAggregates: Bool) -> DefinitionChanges {
+        let (before, now) = (self.stored.fingerprints ?? [:], self.program.fingerprints ?? [:])
+        return DefinitionChanges(of: id, from: before, to: now, hasOtherAggregates: hasOtherAggregates)
     }
 
     private var aggregatedGaps: [String] {
         let isExtended: Bool = self.program.operators.keys.contains { self.stored.operators[$0] == nil }
         return self.stored.operatorsWithGaps.subtracting(self.lost).sorted().compactMap { id in
             guard isExtended, self.program.signatures.aggregates[id]?.feedsAggregate == true else { return nil }
-            return "\(id) has gained an aggregate earlier, and a new operator aggregates its results, so those are "
+            return
+                "\(id) has gained an aggregate earlier, and a new operator aggregates its results, so those would be "
                 + "partial for any window that was open at that change and is still open"
         }
     }
@@ -88,7 +116,7 @@ package struct StateComparison {
         return texts.isEmpty ? nil : "after checkpoint \(self.number), " + texts.joined(separator: "; ")
     }
 
-    /// A predicate about a stream whose program may have changed in a way that causes no warning, such as a filter.
+    /// A predicate about a stream whose program may have changed in a way that is accepted, such as a filter.
     package var programNote: String? {
         let kept: [String] = self.stored.ownerIDs.subtracting(self.lost).filter { self.stored.operators[$0] != nil }
         let (before, now) = (self.stored.fingerprints ?? [:], self.program.fingerprints ?? [:])
@@ -98,7 +126,8 @@ package struct StateComparison {
             return "resumes from checkpoint \(self.number) of an earlier release, so some changes of its program since "
                 + "then cannot be detected"
         }
-        guard before[owner] != now[owner] || kept.contains(where: { Self.hasOtherSelection($0, from: before, to: now) })
+        let hasChanged: Bool = now[owner]?.contains { name, hash in before[owner]?[name] ?? hash != hash } == true
+        guard hasChanged || kept.contains(where: { Self.hasOtherSelection($0, from: before, to: now) })
         else { return nil }
         return "resumes with a changed program, and its state has the records before checkpoint \(self.number) as the "
             + "earlier program processed them"
@@ -113,7 +142,7 @@ package struct StateComparison {
         stored[CodeFingerprint.selection(id)].map { $0 != program[CodeFingerprint.selection(id)] } ?? false
     }
 
-    /// The maximum number of changed definitions that a warning names.
+    /// The maximum number of changed definitions that a message names.
     private static let changeLimit = 5
 
     /// Returns the names of changed definitions as the subject of a sentence.
@@ -122,55 +151,19 @@ package struct StateComparison {
         return names.sorted().prefix(self.changeLimit).joined(separator: ", ") + rest
     }
 
-    private var changedDefinitions: String? {
-        guard let stored = self.stored.fingerprints else { return nil }
-        var operators: [String] = []
-        var names: Set<String> = []
-        for id in self.stored.ownerIDs.subtracting(self.lost).sorted() {
-            let changed: Set<String> = Self.changedNames(
-                of: id,
-                from: stored,
-                to: self.program.fingerprints ?? [:],
-                hasOtherAggregates: self.changes[id] != nil
-            )
-            if !changed.isEmpty { operators.append(id) }
-            names.formUnion(changed)
-        }
-        guard !names.isEmpty else { return nil }
-        return "\(Self.list(names)) changed since checkpoint \(self.number), so the restored state of "
-            + "\(operators.joined(separator: ", ")) mixes keys or values from the old and new programs; if that is not "
-            + "intended, restore the old definitions or start without the checkpoint"
+    private func changedDefinitions(
+        of ids: Set<String>,
+        names changed: (_ id: String, _ hasOtherAggregates: Bool) -> Set<String>
+    ) -> String? {
+        guard self.stored.fingerprints != nil else { return nil }
+        let found = ids.subtracting(self.lost).sorted().map { ($0, changed($0, self.changes[$0] != nil)) }
+            .filter { !$0.1.isEmpty }
+        guard !found.isEmpty else { return nil }
+        return "\(Self.list(Set(found.flatMap(\.1)))) changed since checkpoint \(self.number), so the stored state of "
+            + "\(found.map(\.0).joined(separator: ", ")) mixes keys or values from the old and new programs"
     }
 
-    /// Returns the names of the definitions that have changed among those that compute an operator's state.
-    package static func changedNames(
-        of id: String,
-        from stored: [String: [String: UInt64]],
-        to program: [String: [String: UInt64]],
-        hasOtherAggregates: Bool
-    ) -> Set<String> {
-        let owner: String = hasOtherAggregates ? CodeFingerprint.grouping(id) : CodeFingerprint.owner(id)
-        let shared = (program[owner] ?? [:]).filter { name, hash in stored[owner]?[name].map { $0 != hash } ?? false }
-        // Other aggregates have other dependencies, so only those that both programs have can be compared.
-        guard !hasOtherAggregates else { return Set(shared.keys) }
-        let (before, now) = (stored[id] ?? [:], program[id] ?? [:])
-        return Set(before.keys).union(now.keys).filter { before[$0] != now[$0] }.union(shared.keys)
-    }
-
-    /// Returns whether a hash of an operator's code has changed, or false if the checkpoint does not have that hash.
-    private func hasChanged(_ name: String, of id: String) -> Bool {
-        let owner = CodeFingerprint.owner(id)
-        guard let stored = self.stored.fingerprints?[owner]?[name] else { return false }
-        return stored != self.program.fingerprints?[owner]?[name]
-    }
-
-    private var removedTimers: [String] {
-        self.stored.operators.keys.sorted()
-            .filter { !self.lost.contains($0) && self.hasChanged(CodeFingerprint.timer, of: $0) }
-            .map { "the on-timer of \($0) was removed, so its pending timers will have no effect" }
-    }
-
-    /// A warning if a query has state that the checkpoint lacks.
+    /// A description of the state that a query has and the checkpoint lacks.
     private var addedOperators: String? {
         guard !self.program.hasSeparateTables else { return nil }
         let added = self.program.operators.keys.filter { self.stored.operators[$0] == nil }.sorted()
@@ -179,7 +172,7 @@ package struct StateComparison {
         guard !added.isEmpty, self.stored.fingerprints != nil || self.stored.operators.isEmpty
         else { return nil }
         return "checkpoint \(self.number) has no state for \(added.joined(separator: ", ")), so the new results "
-            + "reflect only later input; to include earlier input, start without the checkpoint"
+            + "reflect only later input"
     }
 
     /// Returns a reason if the in-flight records of an unaligned checkpoint cannot be restored into the current job.

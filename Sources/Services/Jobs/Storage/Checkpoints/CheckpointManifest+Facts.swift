@@ -58,7 +58,7 @@ extension CheckpointManifest {
         set { self[.gaps] = newValue.sorted().map { [$0] } }
     }
 
-    /// Whether the stream has discarded the state of its queries, because its input ended or it was drained.
+    /// Whether the stream has discarded the state of its operators, because its input ended or it was drained.
     package var hasDiscardedState: Bool {
         get { !self[.discarded].isEmpty }
         set { self[.discarded] = newValue ? [[]] : [] }
@@ -86,6 +86,12 @@ extension CheckpointManifest {
     package var recordCheck: (program: UInt64, hasSeenFields: Bool)? {
         get { self[.recordCheck].first.map { (UInt64(bitPattern: Int64($0[0]) ?? 0), $0[1] == "1") } }
         set { self[.recordCheck] = newValue.map { [[String(Int64(bitPattern: $0)), $1 ? "1" : "0"]] } ?? [] }
+    }
+
+    /// The hash of what each source reads, by the name of the source, which a colon follows in the manifest.
+    package var sourceInputs: [String: String] {
+        get { self[.sources].reduce(into: [:]) { $0[String($1[0].dropLast())] = $1[1] } }
+        set { self[.sources] = newValue.sorted(by: <).map { [$0 + ":", $1] } }
     }
 
     /// The positions that the partitions of a destination had reached.

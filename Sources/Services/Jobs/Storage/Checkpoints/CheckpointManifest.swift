@@ -390,7 +390,7 @@ extension CheckpointManifest {
     /// Escapes a name for use as a field.
     ///
     /// The empty string is written as `%`.
-    static func escaped(_ text: String) -> String {
+    package static func escaped(_ text: String) -> String {
         if text.isEmpty { return "%" }
         if text.utf8.allSatisfy(Self.isPlain) { return text }
         var bytes: [UInt8] = []
@@ -404,7 +404,7 @@ extension CheckpointManifest {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    static func unescaped(_ text: String) -> String? {
+    package static func unescaped(_ text: String) -> String? {
         if text == "%" { return "" }
         guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
         var bytes: [UInt8] = []

@@ -22,6 +22,7 @@ struct ManifestSection: Hashable, Sendable {
     static let warnings = Self(name: "warnings", version: 1, need: .ignorable)
     static let recordCheck = Self(name: "record-check", version: 1, need: .ignorable)
     static let outputEnds = Self(name: "output-ends", version: 1, need: .ignorable)
+    static let sources = Self(name: "sources", version: 1, need: .ignorable)
 
     /// The sections that this release knows, with the columns that each of their rows has.
     private static let columns: [ManifestSection: [Column]] = [
@@ -37,6 +38,7 @@ struct ManifestSection: Hashable, Sendable {
         .warnings: [.text],
         .recordCheck: [.number, .number],
         .outputEnds: [.text, .number],
+        .sources: [.text, .text],
     ]
 
     var isReadable: Bool { self.need == .ignorable || Self.columns[self] != nil }

@@ -478,7 +478,7 @@ final class FileStreamInput: StreamInput {
                     position: isOpen ? self.position(in: split, stage) : split.position,
                     latest: stage.clock.latest(of: split.number),
                     isFinished: split.isFinished,
-                    recordTime: split.split.versionMark
+                    recordTime: split.isFinished ? split.split.finishedMark : split.split.versionMark
                 )
             }
     }

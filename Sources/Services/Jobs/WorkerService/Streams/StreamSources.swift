@@ -52,6 +52,9 @@ package struct StreamSources: Sendable {
 extension Split {
     /// The hash of a remote split's version, which checkpoints store instead of a record's time.
     package var versionMark: Int64? { self.version.map { Int64(CheckpointManifest.hash($0.utf8) >> 16) } }
+
+    /// The mark of a split that has been read to its end, by which a resumed stream notices that a local file has grown.
+    package var finishedMark: Int64 { self.versionMark ?? self.weightBytes }
 }
 
 /// A discovered split, with the position at which a new job starts to read it.

@@ -34,6 +34,7 @@ final class OutboxDelivery: Sendable {
     let divided: DividedDelivery?
     let cutter: OutputCutter
     private let route: Route
+    private let claim: SinkClaim?
     private let disk: any Disk
     private let directory: String
     private let state = Mutex(State())
@@ -56,11 +57,12 @@ final class OutboxDelivery: Sendable {
         directory: String,
         order: OutputOrder? = nil,
         divided: DividedDelivery? = nil,
+        claim: SinkClaim? = nil,
         isStopping: @escaping @Sendable () -> Bool = { false }
     ) {
         self.sink = sink
         self.isStopping = isStopping
-        (self.order, self.divided) = (order, divided)
+        (self.order, self.divided, self.claim) = (order, divided, claim)
         self.cutter = OutputCutter(
             directory: directory,
             division: divided?.division,
@@ -106,6 +108,11 @@ final class OutboxDelivery: Sendable {
         var retryPolicy = DeliveryRetryPolicy(now: self.now)
         while true {
             do {
+                // The markers precede the first output. Later output does not wait for their renewal.
+                if recorded == nil, !tokens.isEmpty {
+                    try self.claim?.check()
+                    try self.claim?.record()
+                }
                 return try self.deliverOnce(tokens, checkpoint: checkpoint, recorded: recorded)
             } catch {
                 guard case .after(let pause) = error.retry, !self.isAbandoned,
@@ -289,6 +296,7 @@ final class OutboxDelivery: Sendable {
     func start(_ tokens: [String], checkpoint: Int64, recorded: Int64?, then wake: @escaping @Sendable () -> Void) {
         self.start(then: wake) { () throws(ConnectorError) in
             try self.deliver(tokens, checkpoint: checkpoint, recorded: recorded)
+            self.claim?.renew()
         }
     }
 
@@ -296,8 +304,11 @@ final class OutboxDelivery: Sendable {
     /// expire.
     ///
     /// ``isBusy`` is true until the renewal has finished.
-    func startRenewal(then wake: @escaping @Sendable () -> Void) {
-        self.start(then: wake) { () throws(ConnectorError) in try self.renew() }
+    func startRenewal(hasDelivered: Bool = false, then wake: @escaping @Sendable () -> Void) {
+        self.start(then: wake) { () throws(ConnectorError) in
+            try self.renew()
+            if hasDelivered { self.claim?.renew() }
+        }
     }
 
     /// Renews the markers, of which the first writer's must expire first because it decides whether a run may resume.

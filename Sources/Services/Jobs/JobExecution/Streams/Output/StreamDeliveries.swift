@@ -16,6 +16,10 @@ struct StreamDeliveries {
 
     /// The error that prevents the stream from running, if any.
     private(set) var problem: ConnectorError?
+    /// The name of the stream in other systems, which stays the same if the program renames it.
+    let streamName: String
+    private(set) var claims: [WrittenOutput.Sink: SinkClaim] = [:]
+
     let shared = SharedOutput()
     private let job: StreamJob
     private var deliveries: [OutboxDelivery] = []
@@ -53,10 +57,14 @@ struct StreamDeliveries {
     /// How long a stream that is stopped during startup waits for each call to a sink.
     private static let graceMilliseconds: Int64 = 10_000
 
-    init(_ job: StreamJob) {
+    init(_ job: StreamJob, after recovery: StreamRecovery) {
         self.job = job
+        self.streamName = recovery.identity?.name ?? job.stream.name
         self.disk = RetryingDisk(LocalDisk()) { job.state.withLock { $0.failure == nil ? $0.isStopping : nil } }
         self.endpoints = job.endpoints
+        for (name, sink) in job.endpoints.sinks {
+            self.claims[name] = SinkClaim(sink, named: name.rawValue, of: job, after: recovery)
+        }
         do throws(ConnectorError) {
             self.endpoints = try job.endpoints.mappingSinks { sink, name throws(ConnectorError) in
                 try self.outbox(before: sink, name)
@@ -115,7 +123,7 @@ struct StreamDeliveries {
         } catch {
             throw ConnectorError(.external, retry: .never, "\(error)")
         }
-        let id = "weir-\(self.job.stream.name)-\(name.rawValue)-\(lineage)"
+        let id = "weir-\(self.streamName)-\(name.rawValue)-\(lineage)"
         let outbox = "\(directory)/outbox-\(name.rawValue)"
         let delivery = try base.makeDelivery(DeliveryIdentity(transactionalID: id, markerGroup: id))
         let job = self.job
@@ -128,7 +136,8 @@ struct StreamDeliveries {
                 disk: LocalDisk(),
                 directory: outbox,
                 order: order,
-                divided: divided
+                divided: divided,
+                claim: self.claims[name]
             ) {
                 job.state.withLock { $0.isStopping }
             }
@@ -355,7 +364,7 @@ struct StreamDeliveries {
             guard !tokens.isEmpty else {
                 guard self.renewal.isDue(delivery.sink, now: job.now) else { continue }
                 self.renewing.insert(delivery.sink)
-                delivery.startRenewal { job.wakeup.signal() }
+                delivery.startRenewal(hasDelivered: (try? self.recorded(delivery.sink)) != nil) { job.wakeup.signal() }
                 continue
             }
             self.inProgress[delivery.sink] = checkpoint

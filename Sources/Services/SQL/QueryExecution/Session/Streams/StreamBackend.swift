@@ -2,6 +2,7 @@ package import CatalogCore
 package import Columns
 package import ConnectorKit
 package import Engine
+package import JobExecution
 package import Pieces
 package import WireFormat
 package import WorkerService
@@ -84,6 +85,7 @@ package struct ExplainedStream: Sendable {
 
     /// The hashes of the filters, constants and functions that compute the state, as a checkpoint stores them.
     package let fingerprints: [String: [String: UInt64]]
+    package let calls: StreamCalls
 
     package init(
         name: String,
@@ -91,9 +93,10 @@ package struct ExplainedStream: Sendable {
         operators: [Operator],
         warnings: [QueryError],
         signatures: StateSignatures,
-        fingerprints: [String: [String: UInt64]]
+        fingerprints: [String: [String: UInt64]],
+        calls: StreamCalls
     ) {
-        self.fingerprints = fingerprints
+        (self.fingerprints, self.calls) = (fingerprints, calls)
         self.name = name
         self.plan = plan
         self.operators = operators

@@ -177,8 +177,13 @@ package struct StreamResources: Sendable {
 
 extension QueryText {
     /// The name of the stream, which is the name of the SQL file without its extension.
-    var streamName: String {
+    package var streamName: String {
         let file = self.source.name.split(separator: "/").last ?? ""
         return file.lowercased().hasSuffix(".sql") && file.count > 4 ? String(file.dropLast(4)) : "query"
+    }
+
+    /// Whether the text has the option without which every table is a file, so that a script of files is planned once.
+    package var namesConnector: Bool {
+        String(decoding: self.source.bytes, as: UTF8.self).lowercased().contains("connector")
     }
 }

@@ -141,7 +141,7 @@ struct StreamQueryRunner: StatementComponent {
             options.settings,
             observer,
             options.trace
-        )
+        ).identified(by: planned.explained.calls, parameters: options.parameters)
         let usesEventTime = draft.inputs.contains { $0.reference.watermark != nil }
         let readsViews = draft.followsViews
         let view = self.text.view.map {

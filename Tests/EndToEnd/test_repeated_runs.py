@@ -1,0 +1,241 @@
+"""A job that is run again with default settings repeats nothing."""
+import http.server
+import json
+import pathlib
+import shutil
+import stat
+import subprocess
+import threading
+
+import harness
+import serving
+from limits import WAIT_SECONDS
+from topic_streams import WithTopics
+
+COPY = '(define-stream-processor %s :source (kafka-topic "in") :sink (kafka-topic "%s") (filter :n))'
+SQL_COPY = """CREATE TABLE %s (n BIGINT) WITH (connector = 'kafka', topic = 'in');
+              CREATE TABLE copy (n BIGINT) WITH (connector = 'kafka', topic = 'out');
+              INSERT INTO copy FROM %s;"""
+TOTAL = "(process :k (on-event (lambda (r) (set-state (+ (or state 0) (get r :n))) (emit {:n state}))))"
+
+
+class Topics(WithTopics):
+    def setUp(self):
+        super().setUp()
+        self.create(**{"in": 1, "out": 1, "other": 1})
+        self.add(1)
+
+    def add(self, number):
+        self.send("in", [{"k": "a", "n": number}])
+
+    def run_once(self, name, text, *options):
+        process = self.start(name, text, "--until-idle", "300ms", *options)
+        return process.wait(WAIT_SECONDS), " ".join(process.log.read_text().split())
+
+    def succeed(self, name, text, *options):
+        code, log = self.run_once(name, text, *options)
+        self.assertEqual(code, 0, log)
+        return log
+
+    def numbers(self, topic="out"):
+        return [record["n"] for record in self.read(topic)]
+
+    def test_a_stream_resumes_from_a_private_default_directory(self):
+        self.assertIn("is kept in .weir/state/job-", self.succeed("job", COPY % ("copy", "out")))
+        self.add(2)
+
+        self.succeed("job", COPY % ("copy", "out"))
+
+        self.assertEqual(self.numbers(), [1, 2])
+        self.assertEqual([stat.S_IMODE(path.stat().st_mode) for path in self.folder.glob(".weir/state/*/copy")], [0o700])
+
+    def test_a_start_without_the_state_is_refused_until_it_is_accepted(self):
+        self.succeed("job", COPY % ("copy", "out"))
+        shutil.rmtree(self.folder / ".weir")
+
+        for name, text, options in ("job", COPY % ("copy", "out"), []), ("query", SQL_COPY % ("t", "t"), ["--no-state"]):
+            code, log = self.run_once(name, text, *options)
+            self.assertEqual((code, self.numbers()), (1, [1]), log)
+            self.assertIn("another run has already written the same input to Kafka topic out", log)
+
+        for _ in range(2):
+            self.succeed("job", COPY % ("copy", "out"), "--from-start")
+        self.assertEqual(self.numbers(), [1, 1])
+
+    def test_a_stream_that_starts_at_the_end_needs_no_consent(self):
+        self.succeed("job", COPY % ("copy", "out"))
+
+        self.succeed("job", (COPY % ("copy", "out")).replace('"in"', """"in" :from 'latest"""), "--no-state")
+
+    def test_one_file_with_another_topic_is_another_stream(self):
+        for topic in "out", "other", "out":
+            self.succeed("job", COPY % ("copy", topic))
+
+        self.assertEqual((self.numbers(), self.numbers("other")), ([1], [1]))
+
+    def test_a_renamed_stream_resumes(self):
+        self.succeed("job", COPY % ("copy", "out"))
+        self.add(2)
+
+        self.succeed("job", COPY % ("renamed", "out"))
+
+        self.assertEqual(self.numbers(), [1, 2])
+
+    def test_a_moved_script_with_a_renamed_table_resumes(self):
+        self.succeed("first", SQL_COPY % ("a", "a"))
+        (self.folder / "first.sql").unlink()
+        self.add(2)
+
+        self.succeed("second", SQL_COPY % ("b", "b"))
+
+        self.assertEqual(self.numbers(), [1, 2])
+
+    def test_a_second_file_does_not_take_the_positions_of_the_first(self):
+        self.succeed("first", COPY % ("copy", "out"))
+
+        code, log = self.run_once("second", COPY % ("copy", "out"))
+
+        self.assertEqual(code, 2, log)
+        self.assertIn("first.fl' writes the same input to the same sink", log)
+
+    def test_two_streams_of_one_program_may_share_their_topics(self):
+        self.succeed("job", COPY % ("a", "out") + COPY % ("b", "out") + "(submit-job a) (submit-job b)")
+
+        self.assertEqual(self.numbers(), [1, 1])
+
+    def test_a_topic_keeps_its_position_in_a_union(self):
+        text = '(define-stream-processor totals :source %s :sink (kafka-topic "out") ' + TOTAL + ")"
+        self.succeed("job", text % '(kafka-topic "in")')
+        self.add(2)
+
+        self.succeed("job", text % '(union :eu (kafka-topic "in") :us (kafka-topic "other"))')
+
+        self.assertEqual(self.numbers(), [1, 3])
+
+    def test_a_drained_window_is_not_written_again(self):
+        text = """(define-stream-processor counts :source (kafka-topic "in") :sink (kafka-topic "out")
+                    (window (tumbling-window "1 d") (group-by :k (aggregate :n (count)))))"""
+        self.succeed("job", text, "--drain")
+        self.add(2)
+
+        code, log = self.run_once("job", text, "--drain")
+
+        self.assertEqual((code, self.numbers()), (1, [1]), log)
+        self.assertIn("was drained, which discarded the state of window", log)
+
+
+class Files(harness.WithDirectory):
+    def setUp(self):
+        self.folder = self.directory / self.id().rpartition(".")[2]
+        self.folder.mkdir()
+        (self.folder / "in.jsonl").write_text('{"k": "a", "n": 1, "at": 1767225600000}\n')
+
+    def run_once(self, text, *options):
+        (self.folder / "job.fl").write_text(text)
+        return subprocess.run([harness.WEIR, "run", "job.fl", *options], cwd=self.folder, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
+
+    def succeed(self, text, *options):
+        done = self.run_once(text, *options)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout.splitlines()
+
+    def numbers(self):
+        return [json.loads(line)["n"] for path in sorted(self.folder.glob("out/part-*")) for line in path.read_text().splitlines()]
+
+    def test_a_renamed_source_of_followed_files_keeps_its_positions(self):
+        text = """(define-dataflow job (source NAME (distributed-files "in.jsonl" :follow true) :time :at)
+                    (flow kept NAME (filter :n)) (sink kept (distributed-path "out" :format 'json)))"""
+        for name in "input", "payments":
+            self.succeed(text.replace("NAME", name), "--state", "state", "--resume", "--until-idle", "100ms")
+
+        self.assertEqual(self.numbers(), [1])
+
+    def test_a_finished_file_is_recognised_under_another_path_and_must_not_grow(self):
+        text = """(define-stream-processor job :source (distributed-files "%s") :time :at
+                    :sink (distributed-path "out" :format 'json) (filter :n))"""
+        for path in "in.jsonl", self.folder / "in.jsonl":
+            self.succeed(text % path, "--state", "state", "--resume")
+        with open(self.folder / "in.jsonl", "a") as file:
+            file.write('{"n": 2, "at": 1767225600001}\n')
+
+        done = self.run_once(text % "in.jsonl", "--state", "state", "--resume")
+
+        self.assertEqual((done.returncode, self.numbers()), (1, [1]))
+        self.assertIn("'in.jsonl' has changed since it was read", done.stderr)
+
+    def test_a_persistent_queue_receives_an_item_from_each_run(self):
+        queue = "(define tasks (distributed-queue \"tasks\" :durability 'persistent))"
+        for _ in range(2):
+            self.succeed(queue + "(enqueue! tasks 1)")
+
+        self.assertEqual(self.succeed(queue + "(println (dequeue! tasks) (dequeue! tasks) (dequeue! tasks))"), ["1 1 nil"])
+
+    def test_a_map_that_would_be_lost_is_refused(self):
+        text = """(define-mapreduce load :input (distributed-files "in.jsonl" :format 'json) :output (distributed-map "m")
+                    :map (lambda (record) (emit (get record :k) 1)))"""
+
+        self.assertIn("the map m, which would be lost", self.run_once(text).stderr)
+        self.succeed(text, "--no-state")
+        self.succeed(text + '(await (submit-job load)) (println (get (distributed-map "m") "a"))')
+
+    def test_a_killed_run_is_continued_and_a_finished_one_is_not(self):
+        text = """(define m (distributed-map "m")) (put! m :runs (+ 1 (get m :runs 0))) (println "runs" (get m :runs))
+                  (define-stream-processor job :source (distributed-files "in.jsonl" :follow true) :time :at
+                    :sink (distributed-path "out" :format 'json) (filter :n))"""
+        (self.folder / "job.fl").write_text(text)
+        first = serving.Running(harness.WEIR, self.folder, self.folder / "job.fl", "--state", "state", "--checkpoint-interval", "100ms")
+        self.addCleanup(first.stop)
+        serving.eventually(self.numbers, "the stream writes")
+        first.process.kill()
+        first.process.wait()
+
+        printed = [self.succeed(text, "--state", "state", "--resume", "--until-idle", "100ms") for _ in range(2)]
+
+        self.assertEqual(printed, [["runs 1"], ["runs 2"]])
+
+    def test_a_corrected_batch_job_and_its_readers_run_again(self):
+        text = """(define-mapreduce scale :input (distributed-files "in.jsonl" :format 'json) :output (distributed-path "a" :format 'json :overwrite true)
+                    :map (lambda (record) (emit "n" (* %d (get record :n)))))
+                  (define-mapreduce report :input (distributed-files "a" :format 'json) :output (distributed-path "b" :overwrite true)
+                    :map (lambda (record) (emit "n" (get record :value))))
+                  (define-stream-processor job :source (distributed-files "in.jsonl") :time :at
+                    :sink (distributed-path "out" :format 'json) (filter :n))
+                  (submit-job scale) (println (job:get-results (submit-job report))) (submit-job job)"""
+
+        printed = [self.succeed(text % factor, "--state", "state", "--resume") for factor in (1, 2, 1)]
+
+        self.assertEqual(printed, [['[["n" 1]]'], ['[["n" 2]]'], ['[["n" 1]]']])
+
+
+class Receiver(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.server.bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class WithoutMarkers(harness.WithCluster):
+    @classmethod
+    def start_nodes(cls):
+        return harness.nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--allow-hosts", "127.0.0.1"])
+
+    def test_the_catalog_remembers_the_writer_of_a_web_hook(self):
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Receiver))
+        server.bodies = []
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        source = pathlib.Path(self.write("in.jsonl", '{"at": 1767225600000}\n'))
+        text = f"""(define-stream-processor hook :source (distributed-files "{source}" :follow true) :time :at
+                     :sink (http-sink "http://127.0.0.1:{server.server_port}/") (filter :at))"""
+        job = self.submit("hook.fl", text)
+        serving.eventually(lambda: server.bodies, "the record arrives")
+        self.cancel(job)
+
+        done = self.weir("submit", self.write("renamed.fl", text), check=False)
+
+        self.assertIn(f"{job} has already written the same input", done.stderr)
+        self.assertEqual(len(server.bodies), 1)
