@@ -94,16 +94,14 @@ class WithFixtures(harness.WithDirectory):
         return rows
 
     def copy(self, source, sink, *options):
-        """Returns the columns and the options that the warnings of a FluentAI copy name."""
+        """Runs a FluentAI copy, and returns the options that its error suggests."""
         job = self.write("copy.fl", f"(define-dataflow copy (source s {source}) (sink s {sink}))")
-        return self.losses(job, *options)
-
-    def losses(self, job, *options):
         done = subprocess.run([harness.WEIR, "run", job, *options], cwd=self.directory, capture_output=True, text=True,
                               timeout=WAIT_SECONDS)
-        self.assertEqual(done.returncode, 0, done.stderr)
         self.output = done.stdout
-        return sorted(map("".join, re.findall(r"the column '(\w+)' of .* the source (:\w+)", done.stderr)))
+        advice = sorted(set(re.findall(r"(:\w+) '(?:text|hex)", done.stderr)))
+        self.assertEqual(done.returncode, 1 if advice else 0, done.stderr)
+        return advice
 
     def assert_fails(self, text, message, *options):
         done = self.run_sql(text, *options)
@@ -223,20 +221,19 @@ class AvroFiles(WithFixtures):
         self.assert_fails(copy % ("1", "'x'"), "only NULL")
         self.assertEqual(self.rows("FROM 'rounded.avro'", copy % ("'995e-39'", "NULL")), [[f"0.{100:038}", None, "1.5" + "0" * 37]])
 
-    def test_a_job_warns_once_about_each_column_that_loses_values(self):
-        for name, value in [("lost-1", LOST), ("lost-2", LOST), ("kept", KEPT)]:
+    def test_a_job_stops_at_a_value_that_it_would_change(self):
+        for name, value in [("lost", LOST), ("kept", KEPT)]:
             (self.directory / f"{name}.avro").write_bytes(container(LOSSY, value))
-        job = self.write("lost.fl", """(define-mapreduce m :input (distributed-files "lost-*.avro" :format 'avro)
-            :output (stdout :format 'json) :map (lambda (r) (emit 1 r)))""")
-        for options in ([], ["--processes", "2"]):
-            self.assertEqual(self.losses(job, *options), ["b:bytes", "d:decimals", "f:floats", "t:times"])
+        source, sink = """(distributed-files "lost.avro" :format 'avro %s)""", "(stdout :format 'json)"
+        self.assertEqual(self.copy(source % "", sink), [":decimals"])
+        self.assertEqual(self.copy(source % ":decimals 'rounded", sink), [":bytes"])
         self.assertEqual(self.copy("""(distributed-files "kept.avro" :format 'avro)""", "(stdout)"), [])
 
     def test_long_numbers_in_json_values_can_be_kept(self):
         self.rows("SELECT 1", """COPY (SELECT '[0.30000000000000004,"0.12345678901234567891"]'::JSON AS a,
             '[1.5,-0.12345678901234567891]'::JSON AS b) TO 'json.avro';""")
         source = """(distributed-files "json.avro" :format 'avro %s)"""
-        self.assertEqual(self.copy(source % "", "(stdout)"), ["b:decimals"])
+        self.assertEqual(self.copy(source % "", "(stdout)"), [":decimals"])
         self.assertEqual(self.copy(source % EXACT, "(stdout :format 'json)"), [])
         self.assertEqual(json.loads(self.output)["b"], [1.5, "-0.12345678901234567891"])
 
@@ -426,14 +423,14 @@ class AvroTopics(WithFixtures):
     def call(self, topic, options=""):
         return f"""(kafka-topic "{topic}" :brokers "{self.address}" :format 'avro {options})"""
 
-    def test_a_copy_warns_about_changed_values_and_can_keep_them(self):
+    def test_a_copy_keeps_its_values(self):
         self.write("lossy.avsc", LOSSY)
         source, schema = self.topic([(b"", LOST, b"")] * 2), ':schema "lossy.avsc" '
         for end, options in [(":until 'latest ", ["--processes", "2"]), ("", ONCE), ("", [*ONCE, "--processes", "2"])]:
             found = self.copy(self.call(source, schema + end), "(stdout :format 'json)", *options)
-            self.assertEqual(found, ["b:bytes", "d:decimals", "f:floats", "t:times"])
+            self.assertEqual(found, [":decimals"])
             sink = self.topic([])
-            self.assertEqual(self.copy(self.call(source, schema + end + EXACT), self.call(sink, schema), *options), [])
+            self.assertEqual(self.copy(self.call(source, schema + end + (EXACT if options == ONCE else ":decimals 'text")), self.call(sink, schema), *options), [])
             self.assertEqual(subprocess.check_output(["kcat", "-C", "-b", self.address, "-t", sink, "-e", "-q", "-f", "%s"]), LOST * 2)
 
     def test_omitted_fields_get_their_defaults_in_files_and_topics(self):

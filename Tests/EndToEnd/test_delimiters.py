@@ -38,27 +38,26 @@ class Delimiters(harness.WithDirectory):
 
         self.assertEqual([value for _, value in pairs(self.printed(job("zeros.txt", r':delimiter "\u{0}"')))], list("12345678"))
 
-    def test_the_line_endings_of_windows_cause_a_warning(self):
-        (self.directory / "windows.txt").write_bytes(b"a\r\n\r\nb\r\n")
+    def test_newlines_stand_for_the_line_endings_of_the_file(self):
+        for content, records in [(b"a\r\n\r\nb\r\n", [(0, "a"), (5, "b\r\n")]), (b"a\r\rb", [(0, "a"), (3, "b")])]:
+            (self.directory / "other.txt").write_bytes(content)
+            self.assertEqual(pairs(self.printed(job("other.txt", delimiter("\n\n")))), records)
 
-        self.assertIn(r'write :delimiter "\r\n\r\n"', self.run_program(job("windows.txt", delimiter("\n\n"))).stderr)
-        self.assertEqual(pairs(self.printed(job("windows.txt", delimiter("\r\n\r\n")))), [(0, "a"), (5, "b\r\n")])
-
-    def test_only_a_delimiter_with_other_line_endings_causes_a_warning(self):
+    def test_only_a_delimiter_with_other_line_endings_is_an_error(self):
         for content, separator, found in [
-            (b"a\n\nb\r\n\r\nc", "\n\n", r"\r\n\r\n"), (b"a\r\rb", "\n\n", r"\r\r"), (b"a\n\nb\n\r\nc", "\n\n", r"\n\r\n"),
-            (b"a\r\n\r\nb\n\nc", "\r\n\r\n", r"\n\n"), (b"a\rb", "\n", r"\r"), (b"a;\nb;\rc", ";\n", r";\r"),
-            (b"a\r\nb\n\nc\rd", "\n\n", None), (b"a\nb\r\nc", "\r\n", None), (b"a\r\n\r\nb\r\n", "\r\n\r\n", None),
+            (b"a\n\nb\r\n\r\nc", "\n\n", r"\r\n\r\n"), (b"a\n\nb\n\r\nc", "\n\n", r"\n\r\n"), (b"a\n\nb", "\r\n\r\n", r"\n\n"),
+            (b"a\rb", "\n", r"\r"), (b"a;\nb;\rc", ";\n", r";\r"),
+            (b"a\r\nb\n\nc\rd", "\n\n", None), (b"a\nb\r\nc", "\r\n", None), (b"a\r\n\r\nb\n\nc", "\r\n\r\n", None),
         ]:
             (self.directory / "mixed.txt").write_bytes(content)
             with self.subTest(content):
-                warnings = self.run_program(job("mixed.txt", delimiter(separator))).stderr
-                self.assertEqual(re.findall(r'has "(.*?)", which does not end', warnings), [found] if found else [])
+                errors = self.run_program(job("mixed.txt", delimiter(separator))).stderr
+                self.assertEqual(re.findall(r'has "(.*?)", which would not end', errors), [found] if found else [])
 
     def test_records_match_those_of_python_across_blocks(self):
         for seed, separator in enumerate(["\n\n", "aba", "é|", "\n"]):
             choices = random.Random(seed)
-            text = "".join(choices.choices([separator, separator[0], separator[-2:], "\r", "y" * 40], k=30000))
+            text = "".join(choices.choices([separator, separator[0], separator[-2:], "y\ry", "y" * 40], k=30000))
             (self.directory / "plain.txt").write_bytes(text.encode())
             (self.directory / "packed.gz").write_bytes(gzip.compress(text.encode()))
             (self.directory / "wide.txt").write_bytes(text.encode("utf-16"))

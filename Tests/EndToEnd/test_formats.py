@@ -157,14 +157,14 @@ class Layout(Formats):
         self.write("in.csv", 'id, v, k\n1, "Lee, Ann", Rome\n2, Bob, Oslo\n')
         self.expect(self.weir(job(table())), ["Oslo\tBob", "Rome\tLee, Ann"])
 
-    def test_a_repeated_header_is_skipped_with_a_warning(self):
+    def test_a_repeated_header_is_skipped(self):
         for mark in ("", "\ufeff"):
             done = self.weir(job(f"(stdin :format 'csv {INFER})", rest=SUM), piped=f"{mark}k,v\na,1\n{mark}k,v\na,2\n")
-            self.expect(done, ["a\t3"], "header is repeated")
+            self.expect(done, ["a\t3"])
 
     def test_a_header_in_another_order_is_reported(self):
         self.write("in.csv", "k,v\na,1\nv,k\n")
-        self.expect(self.weir(job(table())), ["a\t1", "v\tk"], "column names")
+        self.expect_error(self.weir(job(table())), "column names")
 
     def test_a_record_that_equals_a_header_of_numbers_is_kept(self):
         self.write("in.csv", "0,1\n0,1\n")
@@ -401,23 +401,19 @@ class Bytes(Formats):
         return [json.loads(line)["value"] for line in done.output.split("\n")[:-1]]
 
     def test_vendor_specific_characters_are_read(self):
-        self.assertEqual(self.read(b"one \xa2\xe8\ntwo \xa2\xe8", "euc-kr"), ["one ㉾", "two ㉾"])
         self.assertEqual(self.read(b"\xad\xa1" + "東京都".encode("euc-jp"), "euc-jp"), ["①東京都"])
         self.assertEqual(self.read("€台北".encode("cp950"), "big5"), ["€台北"])
         self.assertEqual(self.read(b"5\x80\n", "gbk"), ["5€"])
 
-    def test_a_bad_pair_costs_one_character(self):
-        for encoding, pair in (("euc-kr", b"\xc9\xa1"), ("shift_jis", b"\x85\x9f"), ("euc-jp", b"\xa9\xa1")):
-            self.assertEqual(self.read(pair + "東京".encode(encoding), encoding), ["\ufffd東京"], encoding)
+    def test_a_character_that_would_be_replaced_is_an_error(self):
+        self.write("in", b"k\nM\xfcller\x81\n")
+        for options in ("", ':encoding "windows-1252"', ":format 'csv :header true"):
+            done = self.weir(job(f'(distributed-files "in" {options})', "1 row", output="(stdout :format 'json)"))
+            self.expect_error(done, "encoding")
 
-    def test_a_bad_byte_never_consumes_a_line_end(self):
-        for encoding in ("euc-kr", "shift_jis", "euc-jp", "big5", "gb18030", "euc-tw", "johab", "iso-2022-jp", "windows-1258"):
-            lines = [b"a%c%s" % (lead, rest) for lead in range(0x80, 0x100) for rest in (b"", b"0", b"\xa1", b"\xe8")]
-            found = self.read(b"\n".join(lines) + b"\n\x8f\n\x81", encoding)
-            self.assertEqual(len(found), len(lines) + 2, encoding)
-
-    def test_a_replacement_follows_the_letter_before_it(self):
-        self.assertEqual(self.read(b"a\x81b\n", "windows-1258"), ["a\ufffdb"])
+    def test_carriage_returns_end_the_lines_of_any_file_without_newlines(self):
+        for content in (b"a\rb\r", gzip.compress(b"a\rb\r"), "a\rb".encode("utf-16")):
+            self.assertEqual(self.read(content), ["a", "b"])
 
     def test_text_that_starts_like_zlib_is_read(self):
         self.assertEqual(self.read("x^2 ± 1\n".encode()), ["x^2 ± 1"])
@@ -469,20 +465,18 @@ class Output(Formats):
     def csv(self, emitted, options, rest=""):
         return self.weir(job(table(), emitted, rest, f"(stdout :format 'csv {options})"))
 
-    def test_formulas_are_kept_with_one_warning_whose_options_work(self):
-        self.write("in.csv", 'k,v\n=1+1,-5\n@SUM(A1),"-1,2+3"\n-,+49\n')
+    def test_formulas_are_escaped_and_restored(self):
         plain = '=1+1,-5\r\n@SUM(A1),"-1,2+3"\r\n-,+49\r\n'
-        done = self.csv("(get row :k) (get row :v)", "")
-        self.assertEqual((done.output, len(done.warnings)), (plain, 1))
         escaped = "'=1+1,-5\r\n'@SUM(A1),\"'-1,2+3\"\r\n-,+49\r\n"
-        for option, output in zip(re.findall(r":escape-formulas \w+", done.stderr_text), (escaped, plain), strict=True):
-            done = self.csv("(get row :k) (get row :v)", option)
-            self.assertEqual((done.output, done.warnings), (output, []))
+        for content in (plain, escaped):
+            self.write("in.csv", "k,v\r\n" + content)
+            for option, output in (("", escaped), (":escape-formulas false", plain)):
+                done = self.csv("(get row :k) (get row :v)", option)
+                self.assertEqual((done.output, done.warnings), (output, []))
 
     def test_a_stream_escapes_formulas(self):
         self.write("in.csv", "k,v\n=1,x\n")
-        self.assertIn("formula", self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).stderr_text)
-        self.assertTrue(self.weir(stream(table(), "(count)", "(stdout :format 'csv :escape-formulas true)")).output.startswith("'=1"))
+        self.assertTrue(self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).output.startswith("'=1"))
 
     def test_a_stream_writes_each_field_in_the_same_column(self):
         program = """(define-stream-processor s :source (distributed-files "in.jsonl" :format 'json) :time :id

@@ -142,19 +142,16 @@ class Tables(Base):
 
     def test_records_survive_a_round_trip(self):
         create_types([name for name in TYPES if name != "float8"])
-        log = self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))
+        self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))
             (sink s (postgres-table "t" :times 'micros)))""", "--processes", "2")
-        self.assertIn("may stand for NaN", log)
         self.assertEqual(pg.sql("TABLE s EXCEPT TABLE t"), [])
 
-    def test_a_job_warns_about_changed_values_and_can_keep_them(self):
+    def test_a_job_keeps_its_values_or_stops(self):
         pg.sql(r"""CREATE TABLE lossy AS SELECT '\xff80'::bytea b, 'Infinity'::float8 f, '2024-01-01 00:00:00.000001'::timestamptz t,
             '{12345678901234567890.0123456789}'::numeric(30,10)[] d; CREATE TABLE kept (LIKE lossy)""")
-        options = [":floats 'text", ":times 'text", ":decimals 'text"]
         job = """(define-dataflow copy (source s (postgres-table "lossy" {})) (sink s {}))"""
-        log = self.run_job(job.format("", "(stdout :format 'json)"))
-        self.assertEqual([log.count(option) for option in options], [1] * 3)
-        self.run_job(job.format(" ".join(options), '(postgres-table "kept")'))
+        self.assertIn(":decimals 'text", self.failure(job.format("", '(postgres-table "kept")')))
+        self.run_job(job.format(":decimals 'text", '(postgres-table "kept")'))
         self.assertEqual(pg.sql("TABLE lossy EXCEPT TABLE kept"), [])
 
     def test_a_value_that_would_change_is_refused_and_can_be_read_as_text(self):

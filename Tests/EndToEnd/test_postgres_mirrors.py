@@ -62,9 +62,8 @@ class Copies(Base):
     def test_records_keep_times_and_bytes_or_are_refused(self):
         pg.sql(r"""CREATE TABLE s (at timestamp PRIMARY KEY, b bytea); CREATE TABLE t (LIKE s INCLUDING ALL);
             INSERT INTO s VALUES ('2024-01-01 00:00:00.0001', '\x5c783431'), ('2024-01-01 00:00:00.0002', '\xff00')""")
-        self.assertIn("different keys could become equal", self.failure(copy()))
         self.assertIn(":times 'micros or 'millis on the sink", self.failure(copy(":times 'micros")))
-        self.run_job(copy(":times 'text"))
+        self.run_job(copy())
         self.assertEqual(rows("t"), rows("s"))
 
     def test_json_that_records_cannot_hold_is_reported(self):
@@ -73,9 +72,10 @@ class Copies(Base):
             INSERT INTO s DEFAULT VALUES; CREATE TABLE t (LIKE s INCLUDING ALL)""")
         job = self.start(RECORDS, *STATE)
         eventually(lambda: rows("t"), "the rows arrive")
-        self.assertNotIn("NaN", job.log())
-        for log in (job.log(), self.run_job(copy())):
-            for pattern in ('"a".*null becomes nil', "column .b. .*a float", '"c".*null becomes nil'):
+        self.assertRegex(job.log(), "column .b. .*a float")
+        self.assertRegex(self.failure(copy()), "column .b. .*a float")
+        for log in (job.log(), self.run_job(copy(":decimals 'rounded"))):
+            for pattern in ('"a".*null becomes nil', '"c".*null becomes nil'):
                 self.assertRegex(log, pattern)
             self.assertNotIn('"fine"', log)
 

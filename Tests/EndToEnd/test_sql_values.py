@@ -124,9 +124,9 @@ class SQLValues(harness.WithDirectory):
             self.same(f"SELECT '{time} MSK'::timestamptz, TIMESTAMPTZ '{time}' AT TIME ZONE 'msk'")
         self.same("SELECT TIMESTAMP '2012-07-01 12:00' AT TIME ZONE 'MSK'")
 
-    def test_a_csv_response_warns_of_a_formula(self):
-        response = serving.request(self.node.http, "POST", "/v1/sql", {"sql": "SELECT '=1+A1'", "format": "csv"})
-        self.assertIn("formula", response.headers["Weir-Notice"])
+    def test_a_csv_response_escapes_a_formula(self):
+        response = serving.request(self.node.http, "POST", "/v1/sql", {"sql": "SELECT '=1+A1' AS a", "format": "csv"})
+        self.assertIn(b"\"'=1+A1\"", response.body)
 
     def test_both_languages_warn_of_html_that_is_read_as_csv(self):
         for text in ["<!DOCTYPE html>\n<p>a</p>\n", "\n  <HTML>\n<p>a</p>\n", "<?xml version='1.0'?>\n<Error/>\n"]:

@@ -34,27 +34,6 @@ import Testing
         )
     }
 
-    @Test func `a stream reports once that a file is not UTF-8`() throws {
-        try self.folder.write(Array("a\ncaf".utf8) + [0xE9, 0x0A], to: "in/latin")
-        try self.folder.write(
-            """
-            (define-streaming-job job
-              :input (distributed-files "in/latin" :format 'text)
-              :output (distributed-path "out")
-              :time (lambda (line) 0)
-              :window (tumbling-window "1 min")
-              :map (lambda (line) (emit line 1))
-              :reduce (lambda (line ones) (emit line (sum ones))))
-            """,
-            to: "job.fl"
-        )
-
-        let outcome = try self.folder.run()
-
-        #expect(outcome.code == 0)
-        expect(outcome.notes, contains: ["stream job: 'in/latin' is not valid UTF-8 (byte E9 on line 2)"])
-    }
-
     @Test func `weir submit refuses a parameter that the program does not read`() throws {
         let outcome = try WeirProcess(["submit", "job.fl", "-D", "inptu=in/*"], in: self.folder).wait()
 

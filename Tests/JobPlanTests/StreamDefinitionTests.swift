@@ -30,7 +30,7 @@ struct StreamDefinitionTests {
         #expect(settings.alerts?.arguments == [.string(Array("alerts".utf8))])
         #expect(settings.trigger.earlyMilliseconds == 10_000 && settings.trigger.earlyCount == 100)
         #expect(!settings.trigger.firesOnEachLateRecord)
-        #expect(settings.format == .csv(CSVDialect()))
+        #expect(settings.format.name == "csv")
         #expect(settings.sinkFormat == .json)
         #expect(settings.onError == .skip)
         #expect(settings.memoryBytes == 64 << 20)

@@ -2,8 +2,20 @@ import FluentSyntax
 
 extension BuiltinCall {
     /// Evaluates `add-time` or `truncate-time`.
-    func calendarResult() throws(EvaluationError) -> Int64 {
-        let time = try self.integer(0)
+    func calendarValue() throws(EvaluationError) -> ReferenceValue {
+        let result = try self.calendarResult()
+        guard self.builtin == .addTime, case .float(let time) = self[0] else { return .integer(result) }
+        return .float(Double(result) + (time - time.rounded(.down)))
+    }
+
+    /// Returns the first argument without its fraction of a millisecond.
+    func milliseconds() throws(EvaluationError) -> Int64 {
+        if case .float(let time) = self[0], let whole = Int64(exactly: time.rounded(.down)) { return whole }
+        return try self.integer(0)
+    }
+
+    private func calendarResult() throws(EvaluationError) -> Int64 {
+        let time = try self.milliseconds()
         let amount = self.builtin == .addTime ? try self.integer(1) : nil
         let index = amount == nil ? 1 : 2
         let unit = try self.unit(index)

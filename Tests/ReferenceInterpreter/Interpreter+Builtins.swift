@@ -30,7 +30,7 @@ extension Interpreter {
         case .sortBy, .map, .filter, .reduce, .fold, .flatMap, .groupBy, .any, .all, .forEachCall, .apply:
             try self.performHigherOrder(call)
         case .fnil: self.fnil(call)
-        case .addTime, .truncateTime: .integer(try call.calendarResult())
+        case .addTime, .truncateTime: try call.calendarValue()
         case .sum, .min, .max, .mean, .countDistinct, .quantile, .median:
             try self.performAggregate(call)
         case .parseJSON, .toJSON, .parseTime, .formatTime, .hash:

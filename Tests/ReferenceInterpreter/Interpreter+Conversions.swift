@@ -19,7 +19,7 @@ extension Interpreter {
             let milliseconds = try call.pattern().map { $0.milliseconds(of: text, in: zone) }
             return (milliseconds ?? MomentReader.milliseconds(of: text, in: zone)).map { .integer($0) } ?? .nil
         case .formatTime:
-            let milliseconds = try call.integer(0)
+            let milliseconds = try call.milliseconds()
             let pattern = try call.pattern() ?? TimePattern("yyyy-MM-dd'T'HH:mm:ss.SSSXXX")
             guard let text = pattern?.text(of: milliseconds, in: try call.zone(2)) else {
                 throw call.invalid("the year is outside the range 0 to 9999")

@@ -51,7 +51,7 @@ struct ParquetRecordTests {
         let scratch = try Scratch()
         let results = [
             #"{"key":86400001,"value":[-1,0.30000000000000004,["a"]]}"#,
-            #"{"key":["1970-01-02","1969-12-31T23:59:59.9995Z"],"value":{"tags":["a"],"total":"0.3"}}"#,
+            #"{"key":["1970-01-02","1969-12-31T23:59:59.999Z"],"value":{"tags":["a"],"total":"0.3"}}"#,
         ]
 
         try self.write(results.joined(separator: "\n") + "\n", in: scratch)

@@ -26,9 +26,9 @@ struct WritingTests {
 
     @Test func `options determine the text`() throws {
         let cases: [(name: String, options: [String: String], rows: Range<Int>, expected: String)] = [
-            ("t.csv", [:], 0..<4, "n,t\n-1,\"a,\"\"b\"\"\n\"\n,\"\"\n3,=1+1\n,\n"), ("t.csv", [:], 0..<0, "n,t\n"),
-            ("t.csv", ["header": "false", "delimiter": ";", "null": "=1+1"], 2..<4, "3;\"=1+1\"\n=1+1;=1+1\n"),
-            ("t.csv", ["escape_formulas": "true"], 2..<3, "n,t\n3,\"'=1+1\"\n"),
+            ("t.csv", [:], 0..<4, "n,t\n-1,\"a,\"\"b\"\"\n\"\n,\"\"\n3,\"'=1+1\"\n,\n"), ("t.csv", [:], 0..<0, "n,t\n"),
+            ("t.csv", ["header": "false", "delimiter": ";", "null": "=1+1"], 2..<4, "3;\"'=1+1\"\n=1+1;=1+1\n"),
+            ("t.csv", ["escape_formulas": "false"], 2..<3, "n,t\n3,=1+1\n"),
             ("t.json", [:], 1..<2, "{\"n\":null,\"t\":\"\"}\n"), ("t.json", ["array": "true"], 0..<0, "[]\n"),
             ("t.json", ["array": "true"], 2..<4, "[\n{\"n\":3,\"t\":\"=1+1\"},\n{\"n\":null,\"t\":null}\n]\n"),
         ]
@@ -38,7 +38,6 @@ struct WritingTests {
 
             #expect(try scratch.text(of: name) == expected)
         }
-        #expect(scratch.warnings.count { $0.contains("formula") } == 2)
     }
 
     @Test func `a file is replaced only by a commit, and never if it is an input`() throws {

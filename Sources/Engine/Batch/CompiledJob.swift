@@ -150,7 +150,7 @@ package final class CompiledJob: Sendable {
     /// The framing that the source must use to deliver data.
     package var framing: Framing {
         switch self.decode.format {
-        case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
+        case .text, .json, .typed: .lines(lengthLimit: Self.lineBytesLimit)
         case .csv: .stream
         case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
         }

@@ -89,15 +89,3 @@ extension Constant {
         }
     }
 }
-
-extension DataWarnings {
-    /// Warns if a block has a delimiter with other line endings, which joins the two records around it.
-    func checkDelimiter(of block: SourceBlock, in resource: String) {
-        guard let text = unsafe block.delimiter?.nearMiss(in: block.base, count: block.count) else { return }
-        self.report(.delimiterLineEndings) {
-            let shown = text.unicodeScalars.map { $0.escaped(asASCII: false) }.joined()
-            return "'\(resource)' has \"\(shown)\", which does not end a record, because :delimiter has other line "
-                + "endings; write :delimiter \"\(shown)\", or convert the line endings if the input mixes them"
-        }
-    }
-}

@@ -17,7 +17,11 @@ struct RecordDecoder: ~Copyable {
     private var blockPosition: Int64 = 0
     private var resource = ""
     private var isAfterLastBlock = false
+    private var shape = TextShape()
     private var delimiter: RecordDelimiter?
+
+    /// Whether the lines are the result of a job that has escaped some of their characters.
+    var unescapes: Bool { self.shape.contains(.escapes) }
 
     /// Whether the current message may have further records, which ``nextOfMessage(in:)`` decodes.
     private(set) var isInMessage: Bool = false
@@ -105,6 +109,7 @@ struct RecordDecoder: ~Copyable {
 
     /// Sets the split location for subsequent records.
     mutating func setPlace(_ place: SplitPlace?) {
+        self.shape = place?.shape ?? []
         self.csv.context.schema = place?.schema?.object as? TableSchema
         guard self.hasPlaceFields || place?.fieldNames.isEmpty == false else { return }
         self.placeFields.set(place, format: self.format)
@@ -161,7 +166,6 @@ struct RecordDecoder: ~Copyable {
         }
         self.blockPosition = block.position
         self.delimiter = block.delimiter
-        self.csv.context.warnings?.checkDelimiter(of: block, in: split.resource)
         self.resource = split.resource
         self.isAfterLastBlock = false
     }
@@ -190,7 +194,7 @@ struct RecordDecoder: ~Copyable {
         case .text:
             guard self.position < self.count else { return try self.endBlock() }
             self.cutLine()
-            self.record = Value(.string, text: self.rawBytes)
+            self.record = self.unescapes ? try self.unescapedLine(in: &arena) : Value(.string, text: self.rawBytes)
         case .json:
             // Blank lines are not records.
             var line: JSONLine?
@@ -207,12 +211,20 @@ struct RecordDecoder: ~Copyable {
         case .csv:
             guard try self.decodeCSV(in: &arena) else { return false }
             if self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
-        case .bytes, .stored:
+        case .bytes, .stored, .typed:
             guard self.position < self.count else { return false }
             self.cutDelimited()
             self.record = Value(.string, text: self.rawBytes)
         }
         return true
+    }
+
+    @inline(never)
+    private mutating func unescapedLine(in arena: inout Arena) throws -> Value {
+        self.text.removeAll()
+        TextField.unescape(line: self.rawBytes, of: self.shape, into: &self.text)
+        guard let line = arena.makeText(.string, copying: self.text.bytes) else { throw CSVError.outOfMemory }
+        return line
     }
 
     /// Returns false at the end of a block, or throws if the block held an oversized line.
@@ -338,7 +350,7 @@ struct RecordDecoder: ~Copyable {
             throw error
         }
         switch self.format {
-        case .text, .bytes, .stored:
+        case .text, .bytes, .stored, .typed:
             self.record = Value(.string, text: self.rawBytes)
         case .json:
             let readableCount = unsafe Self.readableCount(after: start + message.count)

@@ -16,16 +16,12 @@ package final class DataWarnings: Hashable, Sendable {
 
     /// A kind of warning that many records can trigger, and that is therefore deduplicated without taking the lock.
     enum Frequent: UInt16 {
-        case formula = 2
-        case repeatedHeader = 4
-        case reorderedHeader = 8
         case swallowedLines = 16
         case movedColumns = 32
         case tombstone = 64
         case unhandledTimer = 128
         case lostOrigin = 256
         case untimedTombstone = 512
-        case delimiterLineEndings = 1_024
         case collectionAsCSV = 2_048
         case headerOnlyMessage = 4_096
     }

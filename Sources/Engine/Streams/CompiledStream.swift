@@ -147,7 +147,7 @@ package final class CompiledStream: Sendable {
     package func framing(of source: Int) -> Framing {
         if self.graph.sources[source].isExternal, let external { return external.framing(of: source) }
         return switch self.graph.sources[source].decode.format {
-        case .text, .json: .lines(lengthLimit: CompiledJob.lineBytesLimit)
+        case .text, .json, .typed: .lines(lengthLimit: CompiledJob.lineBytesLimit)
         case .csv: .stream
         case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
         }

@@ -72,7 +72,7 @@ extension CompiledStream {
         let (format, options, _) = self.sink(side)
         guard !options.usesSource, options.headers.isEmpty else { return nil }
         return switch format {
-        case .text, .json: edges[0]
+        case .text, .json, .typed: edges[0]
         case .csv, .bytes, .stored: nil
         }
     }

@@ -108,7 +108,8 @@ extension StreamFormats {
         let format = options.format ?? "json"
         let isTyped = FormatCatalog.isTyped(format) && !options.hasMessages
         let formatOptions = options.traits.hasTypedRows ? [:] : try options.takeOptions(ofFormat: format)
-        let text = TextFormat(catalog: self.formats, given: isTyped ? [:] : formatOptions)
+        var text = TextFormat(catalog: self.formats, given: isTyped ? [:] : formatOptions)
+        text.isOfFiles = options.traits.resource == .files
         reference.primaryKey = primaryKey
         var layout = try self.layout(writing: fields, to: reference, as: isTyped ? "json" : format, text, options)
         var encoding = StreamDestination.Encoding.records

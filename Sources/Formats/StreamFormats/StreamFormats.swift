@@ -153,6 +153,7 @@ package struct StreamFormats: Sendable {
             streaming.changes = .retractions
         }
         var text = TextFormat(catalog: self.formats, given: formatOptions, hasHeader: hasHeader)
+        text.isOfFiles = options.traits.resource == .files
         if reference.hasInferredFields, !options.isDebezium {
             let declared = reference.fieldTypes.map { $0.name.lowercased() }
             text.inferredNames = Set(fields.map(\.name).filter { !declared.contains($0.lowercased()) })

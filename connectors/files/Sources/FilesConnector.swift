@@ -74,7 +74,9 @@ public struct FilesConnector: ConnectorFactory {
 
     private static let fileFormats = OptionDeclaration.formats + ["parquet"]
 
-    private static let readFormat = OptionDeclaration.readFormat(Self.fileFormats) + OptionDeclaration.typedValues
+    private static let readFormat =
+        OptionDeclaration.readFormat(Self.fileFormats) + OptionDeclaration.typedValues
+        + OptionDeclaration.binaryValues
 
     private static func files(as role: ConnectorRole, follow: SettingRule) -> ConnectorDeclaration {
         ConnectorDeclaration(
@@ -150,9 +152,12 @@ public struct FilesConnector: ConnectorFactory {
         let followOption = ["from", "rotates"].first { call.options[$0] != nil }
         let role: ConnectorRole = call.options["follow"] == nil && followOption == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
-        try self.refuseUnlessTyped(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
+        try self.refuseUnlessTyped(
+            ["bytes", "decimals", "floats", "times"].first { call.text($0) != nil }.map { ":\($0)" },
+            of: call
+        )
         try self.refuseOptionsOfOtherFormats(call)
-        // Short records that end with a zero byte would be detected as UTF-16.
+        // The zero bytes of such a delimiter are no sign of another encoding.
         let implied: TextEncoding? = call.text("delimiter")?.utf8.contains(0) == true ? .utf8 : nil
         let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) } ?? implied
         let ends = Self.recordEnds(of: call)
@@ -315,13 +320,16 @@ public struct FilesConnector: ConnectorFactory {
     private func options(of call: ConnectorSettings) throws(ConnectorError) -> PathSinkOptions {
         try self.refuseOptionsOfOtherFormats(call)
         if case .list = call.options["columns"] { try self.refuseUnlessTyped(":columns", of: call) }
-        try self.refuseUnlessTyped(call.texts("partition-by").map { _ in ":partition-by" }, of: call)
+        let isPartitioned = call.texts("partition-by") != nil
+        if isPartitioned, ["text", "bytes"].contains(call.text("format") ?? "text") {
+            throw call.error(":partition-by needs records with fields; set :format to 'json, 'csv, 'parquet or 'avro")
+        }
         let codec = call.text("compression").flatMap { ["none", "zstd"].contains($0) ? nil : $0 }
         try self.refuseUnlessTyped(codec.map { ":compression '\($0)" }, of: call)
         return PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,
-            // A typed format compresses individual pages rather than the whole file.
-            compresses: call.text("compression") == "zstd" && self.typedFormat(of: call) == nil,
+            // A typed format compresses individual pages rather than the whole file, and folders have their own encoder.
+            compresses: call.text("compression") == "zstd" && self.typedFormat(of: call) == nil && !isPartitioned,
             isDurable: call.boolean("durable") ?? false,
             directories: call.text("directories").flatMap(DatedDirectories.init),
             rollAfter: call.duration("roll-after")

@@ -61,7 +61,7 @@ import Testing
     @Test func `a large UTF-16 file is one split, with positions in the decoded text`() throws {
         let text = (0..<20_000).map { "line \($0) é\n" }.joined()
         let path = try self.directory.write(
-            Array(text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }),
+            [0xFF, 0xFE] + Array(text.utf16.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }),
             to: "text"
         )
         let source = FilesSource(patterns: [path], isRecursive: nil)
@@ -79,47 +79,13 @@ import Testing
         )
     }
 
-    @Test func `invalid bytes become the replacement character`() throws {
-        let path = try self.directory.write([0x41, 0x81, 0x20, 0x42, 0x81], to: "text")
-        let surrogates = try self.directory.write([0xFF, 0xFE, 0x00, 0xDC, 0x41, 0, 0x3D, 0xD8], to: "halves")
+    @Test(arguments: [[0xFF, 0xFE, 0x00, 0xDC, 0x41, 0], [0xFF, 0xFE, 0x41, 0, 0x3D], [0x41, 0, 0x42, 0, 0x0A, 0]])
+    func `bytes that are invalid in the encoding are an error that names the option`(bytes: [UInt8]) throws {
+        let source = FilesSource(patterns: [try self.directory.write(bytes, to: "text")], isRecursive: nil)
 
-        #expect(
-            try FilesSource(patterns: [path], isRecursive: nil, encoding: .library("CP932")).lines()
-                == "A\u{FFFD} B\u{FFFD}"
-        )
-        #expect(try FilesSource(patterns: [surrogates], isRecursive: nil).lines() == "\u{FFFD}A\u{FFFD}")
-    }
+        let error = #expect(throws: ConnectorError.self) { try source.lines() }
 
-    @Test func `a file that is not UTF-8 causes a warning before it is read`() throws {
-        let latin = try self.directory.write(Array("a\nb\nstra".utf8) + [0xDF] + Array("e\n".utf8), to: "latin.csv")
-        let plain = try self.directory.write("straße\n", to: "plain.csv")
-
-        let remarks = try self.remarks(on: [latin, plain])
-
-        #expect(remarks.count == 1)
-        #expect(remarks.first?.contains("'\(latin)' is not valid UTF-8 (byte DF on line 3)") == true)
-        #expect(remarks.first?.contains(":encoding \"windows-1252\"") == true)
-        #expect(try self.remarks(on: [plain]) == [])
-    }
-
-    private func remarks(on paths: [String]) throws -> [String] {
-        var remarks: [String] = []
-        let source = FilesSource(patterns: paths, isRecursive: nil)
-        _ = try source.enumerateSplits(framing: self.framing, targetBytes: 1 << 20) { remarks.append($0) }
-        return remarks
-    }
-
-    @Test func `a sample may start and end inside a character`() {
-        let bytes = Array("äöü and more letters: ß€😀".utf8)
-
-        for start in 0..<bytes.count {
-            for end in start...bytes.count {
-                let found = unsafe Array(bytes[start..<end]).withUnsafeBytes { sample in
-                    unsafe EncodingSample.firstInvalid(in: sample, isCutBefore: true)
-                }
-                #expect(found == nil, "\(start)..<\(end)")
-            }
-        }
+        #expect(error?.message.contains("the option encoding") == true)
     }
 
     @Test(arguments: [

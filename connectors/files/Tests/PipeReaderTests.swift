@@ -52,17 +52,15 @@ import Testing
         #expect(error?.message.contains("| gzip -dc | weir run job.fl") == true)
     }
 
-    @Test func `invalid UTF-8 is accepted with a warning`() throws {
+    @Test func `invalid UTF-8 is accepted`() throws {
         let pipe = Pipe()
         let reader = try Self.reader(pipe)
         let block = MessageBlock(capacity: 10)
 
         try pipe.fileHandleForWriting.write(contentsOf: Data("caf\u{E9}\n".utf8))
         #expect(try Self.records(reader, block) == ["café"])
-        #expect(reader.warning == nil)
         try pipe.fileHandleForWriting.write(contentsOf: Data("caf".utf8) + Data([0xE9, 0x0A]))
         #expect(try Self.records(reader, block).count == 1)
-        #expect(reader.warning?.contains("byte E9") == true)
     }
 
     @Test func `a subtask without the pipe has nothing to read`() throws {

@@ -102,10 +102,8 @@ private final class Fetcher: Sendable {
             let instance = try PythonInstance(self.source.owner, schema: self.source.schema) {
                 self.isAbandoned.load(ordering: .relaxed)
             }
-            let (call, fields, summary) = (self.source.owner.call, self.source.schema.fields, self.source.summary)
-            let records = RecordLines(fields, call, summary: summary) {
-                ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8))
-            }
+            let fields = self.source.schema.fields
+            let records = RecordLines(fields, self.source.owner.call)
             let encoder = JSONRowEncoder(fields, isArray: false, keepsNames: true)
             let encode: Encoder = self.source.isForRecords ? records.encode : encoder.encode
             while !self.isClosed.load(ordering: .acquiring) {

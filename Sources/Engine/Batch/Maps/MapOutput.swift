@@ -345,7 +345,7 @@ package struct MapOutput: ~Copyable {
             self.formatter.addMissingHeader()
             try self.formatter.flush(to: writer)
             do {
-                self.parts.append(try writer.finish())
+                self.parts.append(try self.formatter.finish(writer))
             } catch {
                 throw .connector(error)
             }

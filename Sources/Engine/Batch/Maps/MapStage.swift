@@ -82,7 +82,9 @@ package struct MapStage: ~Copyable {
     package mutating func begin(_ block: SourceBlock, of split: Split) {
         self.runsKernels = false
         let base = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
-        if block.exceededLimit == nil, let accepts = unsafe self.kernel?.accepts(base, count: block.count), accepts {
+        if block.exceededLimit == nil, !self.decoder.unescapes,
+            let accepts = unsafe self.kernel?.accepts(base, count: block.count), accepts
+        {
             let lines = unsafe weir_line_statistics(base, block.count)
             self.recordCount += Int(lines.newlines)
             if unsafe base[block.count - 1] != UInt8(ascii: "\n") { self.recordCount += 1 }

@@ -177,7 +177,7 @@ struct PairBuffer: ~Copyable {
     mutating func appendLine(_ map: Value) -> Bool {
         if self.count == self.capacity { self.grow() }
         let offset = self.bytes.count
-        var json = ValueJSON(byteLimit: offset + Self.heavyBytes)
+        var json = ValueJSON(.sink, byteLimit: offset + Self.heavyBytes)
         guard (try? json.append(map, to: &self.bytes)) != nil, json.isReversible else {
             self.bytes.truncate(to: offset)
             return false
@@ -332,6 +332,7 @@ extension ValueWalkError {
         switch self {
         case .notStorable(let tag): .typeMismatch(operation: operation, expected: expected, found: tag.typeName)
         case .tooDeep: .invalidArgument(operation: operation, reason: "the value is nested too deeply")
+        case .invalidText: .invalidArgument(operation: operation, reason: Self.textAdvice)
         case .outOfSteps, .tooLarge, .headerMismatch:
             .invalidArgument(operation: operation, reason: "the value is too large")
         }

@@ -78,7 +78,7 @@ package struct PartitionWriter: ~Copyable {
         if self.partition == 0 { self.formatter.addMissingHeader() }
         try self.formatter.flush(to: writer)
         do {
-            self.parts.append(try writer.finish())
+            self.parts.append(try self.formatter.finish(writer))
         } catch {
             throw .connector(error)
         }

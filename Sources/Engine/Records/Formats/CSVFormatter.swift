@@ -30,13 +30,11 @@ struct CSVFormatter {
     private(set) var mismatch = ""
 
     private let warnings: DataWarnings?
-    private let checksFormulas: Bool
 
     init(_ dialect: CSVDialect, warnings: DataWarnings? = nil, sink: String = "") {
         self.layouts = warnings?.layouts ?? SinkLayouts()
         self.sink = sink
         self.warnings = warnings
-        self.checksFormulas = dialect.escapesFormulas ?? (warnings != nil)
         self.dialect = dialect
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
     }
@@ -291,7 +289,7 @@ struct CSVFormatter {
         switch value.tag {
         case .string, .symbol, .keyword: field.append(value.text)
         case .list, .map, .set:
-            var json = ValueJSON()
+            var json = ValueJSON(.bytes)
             try json.append(value, to: &field)
         default:
             var text = ValueText()
@@ -301,17 +299,15 @@ struct CSVFormatter {
 
     @inline(__always)
     private func append(text: Bytes, to buffer: inout ByteBuffer) {
-        if SpreadsheetFormula.mayMatch(text), self.checksFormulas { return self.append(suspect: text, to: &buffer) }
+        if SpreadsheetFormula.mayMatch(text), self.dialect.escapesFormulas {
+            return self.append(suspect: text, to: &buffer)
+        }
         self.append(field: text, to: &buffer)
     }
 
     @inline(never)
     private func append(suspect text: Bytes, to buffer: inout ByteBuffer) {
         guard SpreadsheetFormula.matches(text) else { return self.append(field: text, to: &buffer) }
-        guard self.dialect.escapesFormulas == true else {
-            self.warnings?.report(.formula) { SpreadsheetFormula.warning(about: text) }
-            return self.append(field: text, to: &buffer)
-        }
         var escaped = ByteBuffer()
         escaped.append(UInt8(ascii: "'"))
         escaped.append(text)

@@ -150,7 +150,7 @@ struct MessageFormatter: ~Copyable {
                 if found.isText {
                     self.text.append(found.text)
                 } else {
-                    var json = ValueJSON()
+                    var json = ValueJSON(.bytes)
                     try json.append(found, to: &self.text)
                 }
             }

@@ -16,6 +16,9 @@ package struct PairFormatter: ~Copyable {
     private(set) var buffer = ByteBuffer(capacity: 64 << 10)
 
     private var csv: CSVFormatter
+    private var keyKinds = TextShape.Kinds()
+    private var valueKinds = TextShape.Kinds()
+    private var hasEscapes = false
 
     init(format: RecordFormat, warnings: DataWarnings? = nil, sink: String = "") {
         self.format = format
@@ -30,11 +33,24 @@ package struct PairFormatter: ~Copyable {
     ///
     /// `what` describes the value that was being appended.
     func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
+        if error == .invalidText {
+            return .connector(
+                ConnectorError(.user, retry: .never, "cannot write \(what): \(ValueWalkError.textAdvice)")
+            )
+        }
         guard error == .headerMismatch else { return .corrupt("cannot format \(what): \(error)") }
         let message =
             "cannot write the result as CSV: \(self.csv.mismatch); emit the same fields in all records, give :header "
             + "one name for each field, or omit :header"
         return .connector(ConnectorError(.user, retry: .never, message))
+    }
+
+    /// Finishes a part of pairs, and attaches the shape of all text so far.
+    func finish(_ writer: any SinkWriter) throws(ConnectorError) -> SinkPart {
+        var part = try writer.finish()
+        guard self.format == .text else { return part }
+        part.shape = TextShape(key: self.keyKinds, value: self.valueKinds).union(self.hasEscapes ? .escapes : [])
+        return part
     }
 
     /// Starts a new output part.
@@ -53,7 +69,7 @@ package struct PairFormatter: ~Copyable {
     package var content: SinkContent {
         switch self.format {
         case .text: .text
-        case .json: .json
+        case .json, .typed: .json
         case .csv: .csv
         case .bytes, .stored: .bytes
         }
@@ -75,11 +91,13 @@ package struct PairFormatter: ~Copyable {
         case .text:
             // Reserve the whole line first, so that a long line is not moved to a larger buffer partway through.
             self.buffer.reserve((key.isText ? key.count : 0) + (value.isText ? value.count : 0) + 2)
-            try self.appendText(key)
+            let keyKind = try self.appendText(key)
             self.buffer.append(UInt8(ascii: "\t"))
-            try self.appendText(value)
+            let valueKind = try self.appendText(value)
             self.buffer.append(UInt8(ascii: "\n"))
-        case .json:
+            self.keyKinds = TextShape.Kinds(rawValue: self.keyKinds.rawValue | keyKind.rawValue)
+            self.valueKinds = TextShape.Kinds(rawValue: self.valueKinds.rawValue | valueKind.rawValue)
+        case .json, .typed:
             self.buffer.append("{\"key\":")
             try self.appendJSON(key)
             self.buffer.append(",\"value\":")
@@ -92,18 +110,28 @@ package struct PairFormatter: ~Copyable {
         }
     }
 
+    /// Appends a key or a value, and returns its kinds.
     @inline(__always)
-    private mutating func appendText(_ value: Value) throws(ValueWalkError) {
+    private mutating func appendText(_ value: Value) throws(ValueWalkError) -> TextShape.Kinds {
         switch value.tag {
-        case .integer: NumberText.append(value.integer, to: &self.buffer)
-        case .string, .symbol, .keyword: self.appendEscaped(value.text)
-        case .list, .map, .set: try self.appendJSON(value)
-        default: try self.appendRaw(value)
+        case .integer:
+            NumberText.append(value.integer, to: &self.buffer)
+            return .number
+        case .string, .symbol, .keyword:
+            self.appendEscaped(value.text)
+            let tag: TextShape.Kinds = value.has(.string) ? .string : value.has(.symbol) ? .symbol : .keyword
+            return TextShape.Kinds(rawValue: tag.rawValue | TextField.lookalike(of: value.text).asText.rawValue)
+        case .list, .map, .set:
+            try self.appendJSON(value)
+            return .collection
+        default:
+            try self.appendRaw(value)
+            return value.has(.nil) ? .null : value.has(.boolean) ? .boolean : .number
         }
     }
 
     private mutating func appendJSON(_ value: Value) throws(ValueWalkError) {
-        var json = ValueJSON()
+        var json = ValueJSON(self.format == .json ? .sink : .bytes)
         try json.append(value, to: &self.buffer)
     }
 
@@ -119,9 +147,9 @@ package struct PairFormatter: ~Copyable {
     mutating func append(record: Value) throws(ValueWalkError) {
         switch self.format {
         case .text:
-            if record.isText { self.buffer.append(record.text) } else { try self.appendText(record) }
+            if record.isText { self.buffer.append(record.text) } else { _ = try self.appendText(record) }
             self.buffer.append(UInt8(ascii: "\n"))
-        case .json:
+        case .json, .typed:
             try self.appendJSON(record)
             self.buffer.append(UInt8(ascii: "\n"))
         case .csv: try self.csv.append(record: record, to: &self.buffer)
@@ -145,6 +173,7 @@ package struct PairFormatter: ~Copyable {
     }
 
     private mutating func appendWithEscapes(_ text: Bytes) {
+        self.hasEscapes = true
         for index in 0..<text.count {
             switch text[index] {
             case UInt8(ascii: "\t"): self.buffer.append("\\t")

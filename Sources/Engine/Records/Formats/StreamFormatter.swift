@@ -66,7 +66,7 @@ struct StreamFormatter: ~Copyable {
     }
 
     /// Whether a message can have nil as its value without being a tombstone.
-    var representsNil: Bool { self.format == .json || self.format == .stored }
+    var representsNil: Bool { self.format == .json || self.format == .typed || self.format == .stored }
 
     /// Whether each map record is written as one line of JSON.
     var writesRecordLines: Bool { self.form == .lines && self.writesMapsAsJSON }
@@ -105,7 +105,7 @@ struct StreamFormatter: ~Copyable {
     ) throws(ValueWalkError) {
         if self.content != .pairs || key.has(.nil), value.has(.map), self.writesJSONLines {
             self.buffer.removeAll(capacityLimit: Self.keptBytes)
-            var json = ValueJSON()
+            var json = ValueJSON(self.format == .json ? .sink : .bytes)
             try json.append(value, to: &self.buffer)
             self.buffer.append(UInt8(ascii: "\n"))
             return Self.append(nil, self.buffer.bytes, timestamp, to: block)
@@ -121,7 +121,7 @@ struct StreamFormatter: ~Copyable {
 
     private var writesJSONLines: Bool {
         switch self.format {
-        case .text, .json: true
+        case .text, .json, .typed: true
         case .csv, .bytes, .stored: false
         }
     }
@@ -143,7 +143,7 @@ struct StreamFormatter: ~Copyable {
         let keyCount = self.buffer.count
         let isJSON: Bool =
             switch self.format {
-            case .json: true
+            case .json, .typed: true
             case .text, .csv, .bytes, .stored: false
             }
         if case .csv = self.format, value.isCollection {
@@ -153,7 +153,7 @@ struct StreamFormatter: ~Copyable {
             }
         }
         if isJSON {
-            var json = ValueJSON()
+            var json = ValueJSON(self.format == .json ? .sink : .bytes)
             try json.append(value, to: &self.buffer)
         } else {
             try Self.append(text: value, to: &self.buffer)
@@ -170,7 +170,7 @@ struct StreamFormatter: ~Copyable {
         case .nil: return
         case .string, .symbol, .keyword: buffer.append(value.text)
         case .list, .map, .set:
-            var json = ValueJSON()
+            var json = ValueJSON(.bytes)
             try json.append(value, to: &buffer)
         default:
             var text = ValueText()

@@ -20,7 +20,7 @@ extension Workspace {
     }
 
     private mutating func formatTime(_ arguments: Elements) throws(Code) -> Value {
-        let milliseconds = try self.integer(arguments[0], .formatTime)
+        let milliseconds = try self.milliseconds(arguments[0], .formatTime)
         var pattern = TimeCache.standardPattern
         if arguments.count > 1, !arguments[1].has(.nil) { pattern = try self.timePattern(arguments[1], .formatTime) }
         if arguments.count == 3 { self.times.clock = try self.clock(arguments[2], .formatTime) }
@@ -46,7 +46,7 @@ extension Workspace {
 
     /// Performs `(add-time time amount unit [zone])` or `(truncate-time time unit [zone])`.
     mutating func performCalendar(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
-        let time = try self.integer(arguments[0], builtin)
+        let time = try self.milliseconds(arguments[0], builtin)
         let amount = builtin == .addTime ? try self.integer(arguments[1], builtin) : nil
         let unitIndex = amount == nil ? 1 : 2
         let unit = try self.calendarUnit(arguments[unitIndex], builtin)
@@ -58,7 +58,14 @@ extension Workspace {
         guard let result else {
             throw .invalidArgument(operation: builtin.name, reason: "the year is outside the range 0 to 9999")
         }
-        return Value(result)
+        guard amount != nil, arguments[0].has(.float) else { return Value(result) }
+        return Value(Double(result) + (arguments[0].float - Double(time)))
+    }
+
+    /// Returns the whole milliseconds of a time, which is a float if it has microseconds.
+    private func milliseconds(_ time: Value, _ builtin: Builtin) throws(Code) -> Int64 {
+        if time.has(.float), let whole = Int64(exactly: time.float.rounded(.down)) { return whole }
+        return try self.integer(time, builtin)
     }
 
     private mutating func calendarUnit(_ value: Value, _ builtin: Builtin) throws(Code) -> CalendarUnit {
@@ -136,7 +143,7 @@ struct TimeCache {
 }
 
 extension Bytes {
-    fileprivate func equals(_ other: [UInt8]) -> Bool {
+    func equals(_ other: [UInt8]) -> Bool {
         guard self.count == other.count else { return false }
         return unsafe self.buffer.elementsEqual(other)
     }

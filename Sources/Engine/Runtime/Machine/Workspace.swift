@@ -140,6 +140,7 @@ package struct Workspace: ~Copyable {
         switch error {
         case .outOfSteps: self.stepLimit
         case .tooLarge, .headerMismatch: self.memoryLimit
+        case .invalidText: .invalidArgument(operation: builtin.name, reason: ValueWalkError.textAdvice)
         case .tooDeep:
             .invalidArgument(
                 operation: builtin.name,

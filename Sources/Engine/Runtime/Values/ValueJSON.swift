@@ -2,9 +2,21 @@ internal import FluentSyntax
 
 /// A writer that formats values as compact JSON.
 ///
-/// Keywords and symbols become strings, sets become arrays, and NaN and infinities become null. Keys that are not text
-/// are formatted as by `str`. Each invalid UTF-8 byte becomes U+FFFD.
+/// Keywords and symbols become strings, and sets become arrays. Keys that are not text are formatted as by `str`.
 package struct ValueJSON {
+    /// The way to write NaN, the infinities and bytes that are not UTF-8, for which JSON has no notation.
+    package enum Style: Sendable {
+        /// Such floats become null, and each such byte becomes U+FFFD.
+        case display
+        /// Such floats become strings, as in SQL, and such a byte is an error.
+        case sink
+        /// Such floats become strings, and such bytes are kept.
+        case bytes
+        /// The forms that Python's parser restores: words, and lone surrogates as with `surrogateescape`.
+        case python
+    }
+
+    private let style: Style
     private var text: ValueText
 
     /// Whether to write a named function as `{"function":"square"}` instead of failing.
@@ -12,15 +24,11 @@ package struct ValueJSON {
     /// This is used when users inspect actors.
     package var namesFunctions = false
 
-    /// Whether to write NaN, infinities and invalid bytes in the forms that Python's parser restores.
-    ///
-    /// An invalid byte becomes a lone surrogate, as with Python's error handler `surrogateescape`.
-    package var isForPython: Bool = false
-
     /// Whether parsing the text that was written gives a value whose text is the same.
     private(set) var isReversible = true
 
-    package init(byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
+    package init(_ style: Style = .display, byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
+        self.style = style
         self.text = ValueText(byteLimit: byteLimit, walk: walk)
     }
 
@@ -41,9 +49,11 @@ package struct ValueJSON {
         case .integer: NumberText.append(value.integer, to: &buffer)
         case .longInteger: buffer.append(value.text)
         case .float where value.float.isFinite: buffer.append(utf8: FloatText.text(of: value.float))
-        case .float where !self.isForPython: buffer.append("null")
-        case .float: buffer.append(utf8: value.float.isNaN ? "NaN" : value.float < 0 ? "-Infinity" : "Infinity")
-        case .string, .symbol, .keyword: Self.appendString(value.text, to: &buffer, keepsBytes: self.isForPython)
+        case .float where self.style == .display: buffer.append("null")
+        case .float:
+            let word = value.float.isNaN ? "NaN" : value.float < 0 ? "-Infinity" : "Infinity"
+            buffer.append(utf8: self.style == .python ? word : "\"\(word)\"")
+        case .string, .symbol, .keyword: try self.append(text: value.text, to: &buffer)
         case .list, .set: try self.appendArray(value.elements, to: &buffer, depth: depth)
         case .map: try self.appendObject(value.pairs, to: &buffer, depth: depth)
         case .function:
@@ -133,25 +143,25 @@ package struct ValueJSON {
 
     private mutating func appendKey(_ key: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         // Different keys of other types, or with invalid bytes, can have the same text.
-        if !key.isTextKey || !Self.isValidUTF8(key.text) { self.isReversible = false }
-        if key.isText { return Self.appendString(key.text, to: &buffer, keepsBytes: self.isForPython) }
+        if !key.isTextKey || !key.text.isUTF8 { self.isReversible = false }
+        if key.isText { return try self.append(text: key.text, to: &buffer) }
         var shown = ByteBuffer()
         try self.text.append(key, to: &shown)
-        Self.appendString(shown.bytes, to: &buffer)
+        try self.append(text: shown.bytes, to: &buffer)
     }
 
-    private static func isValidUTF8(_ text: Bytes) -> Bool {
-        var offset = 0
-        while offset < text.count {
-            let length = text.unitLength(at: offset)
-            if length == 1, text[offset] >= 0x80 { return false }
-            offset &+= length
-        }
-        return true
+    private func append(text: Bytes, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+        if !Self.appendString(text, to: &buffer, style: self.style), self.style == .sink { throw .invalidText }
     }
 
     /// Appends a quoted JSON string.
-    package static func appendString(_ text: Bytes, to buffer: inout ByteBuffer, keepsBytes: Bool = false) {
+    package static func appendString(_ text: Bytes, to buffer: inout ByteBuffer) {
+        _ = self.appendString(text, to: &buffer, style: .display)
+    }
+
+    /// Appends a quoted JSON string, and returns whether the text is valid UTF-8.
+    private static func appendString(_ text: Bytes, to buffer: inout ByteBuffer, style: Style) -> Bool {
+        var isValid = true
         buffer.reserve(text.count + 2)
         buffer.append(UInt8(ascii: "\""))
         var offset = 0
@@ -167,9 +177,10 @@ package struct ValueJSON {
                 continue
             }
             let length = text.unitLength(at: offset)
-            if length > 1 {
+            if length == 1 { isValid = false }
+            if length > 1 || style == .bytes {
                 buffer.append(text.slice(offset, offset + length))
-            } else if keepsBytes {
+            } else if style == .python {
                 buffer.append(utf8: "\\udc" + String(byte, radix: 16))
             } else {
                 buffer.append("\u{FFFD}")
@@ -177,6 +188,7 @@ package struct ValueJSON {
             offset &+= length
         }
         buffer.append(UInt8(ascii: "\""))
+        return isValid
     }
 
     /// Returns the number of consecutive bytes, from `start`, that need no escaping.

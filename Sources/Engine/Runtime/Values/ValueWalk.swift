@@ -32,4 +32,10 @@ package enum ValueWalkError: Error, Hashable, Sendable {
     case notStorable(Value.Tag)
     /// The fields of a CSV record do not match the header.
     case headerMismatch
+    /// A string is not UTF-8, which the output requires.
+    case invalidText
+
+    package static let textAdvice =
+        "a string is not valid UTF-8, which JSON requires; give its source an encoding, such as :encoding "
+        + "\"windows-1252\", or :bytes 'hex if it is a binary column"
 }

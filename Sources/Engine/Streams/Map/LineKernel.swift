@@ -87,7 +87,7 @@ struct LineKernel: ~Copyable {
             unsafe self.registers[step.result] = result
         }
         output.removeAll()
-        var (json, written) = (ValueJSON(), UInt64(0))
+        var (json, written) = (ValueJSON(.sink), UInt64(0))
         if let replacements, !self.copyFields(of: line, replacements, &written, &json, to: &output, in: &arena) {
             return .declined
         }

@@ -127,8 +127,8 @@ extension RecordTemplate {
     @inline(__always)
     private static func append(_ value: Value, to buffer: inout ByteBuffer) throws {
         if value.has(.integer) { return NumberText.append(value.integer, to: &buffer) }
-        if value.has(.string) { return ValueJSON.appendString(value.text, to: &buffer) }
-        var json = ValueJSON()
+        if value.has(.string), ValueJSON.appendPlain(value.text, to: &buffer) { return }
+        var json = ValueJSON(.sink)
         // Field values are nested one level deep, inside the record's map.
         try json.append(value, to: &buffer, depth: 1)
     }

@@ -21,6 +21,9 @@ struct TextFormat: MessageFormat {
     /// The columns whose types come from a sample, so that no value may be converted to fit them.
     var inferredNames: Set<String> = []
 
+    /// Whether the records are the lines of files, in which CSV escapes formulas by default.
+    var isOfFiles = false
+
     func makeCodec(_ context: MessageContext) -> any MessageCodec {
         TextCodec(format: self, name: context.formatName, summary: context.summary)
     }
@@ -56,6 +59,7 @@ struct TextCodec: MessageCodec {
                 fields: request.fields,
                 options: self.format.given,
                 inferredNames: self.format.inferredNames,
+                isOfFiles: self.format.isOfFiles,
                 summary: self.summary
             )
         }
@@ -77,7 +81,12 @@ struct TextCodec: MessageCodec {
     func checkWritable(_ fields: [Field]) throws(QueryError) { _ = try self.makeEncoder(fields, primaryKey: []) }
 
     func makeEncoder(_ fields: [Field], primaryKey: [Int]) throws(QueryError) -> any MessageEncoder {
-        try self.format.catalog.recordEncoders(format: self.name, fields: fields, options: self.format.given)()
+        try self.format.catalog.recordEncoders(
+            format: self.name,
+            fields: fields,
+            options: self.format.given,
+            isOfFiles: self.format.isOfFiles
+        )()
     }
 }
 

@@ -15,16 +15,14 @@ final class MessageObjects {
     private let typed: MessageRecords.Typed
     private let log: any LogSource
     private let call: ConnectorSettings
-    private let warn: (String) -> Void
     private var decoders: [[Field]: Decoder] = [:]
 
     init(
         _ typed: MessageRecords.Typed,
         _ log: any LogSource,
-        _ call: ConnectorSettings,
-        warn: @escaping (String) -> Void
+        _ call: ConnectorSettings
     ) {
-        (self.typed, self.log, self.call, self.warn) = (typed, log, call, warn)
+        (self.typed, self.log, self.call) = (typed, log, call)
     }
 
     /// Appends the object of each message to `text`, and returns their ranges.
@@ -74,7 +72,7 @@ final class MessageObjects {
         if let known = self.decoders[fields] { return known }
         if self.decoders.count >= Self.decoderLimit { self.decoders = [:] }
         let request = DecodeRequest(fields: fields, columns: Array(fields.indices))
-        let lines = RecordLines(fields, self.call, summary: self.typed.summary, warn: self.warn)
+        let lines = RecordLines(fields, self.call)
         let decoder: Decoder = (try self.typed.codec.makeDecoder(request), lines)
         self.decoders[fields] = decoder
         return decoder

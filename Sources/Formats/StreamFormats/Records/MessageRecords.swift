@@ -48,8 +48,8 @@ package struct MessageRecords: Sendable {
         let (values, keys) = try self.codecs(source.summary)
         let keyBytes = self.integerKeyBytes
         var decoded = DecodedLog(base: log, values: values?.codec, keys: keys?.codec, quoting: CSVQuoting(self.call)) {
-            [call] losses throws(QueryError) in
-            func objects(_ typed: Typed) -> MessageObjects { MessageObjects(typed, log, call, warn: losses.report) }
+            [call] _ throws(QueryError) in
+            func objects(_ typed: Typed) -> MessageObjects { MessageObjects(typed, log, call) }
             return RecordConversion(values: values.map(objects), keys: keys.map(objects), keyBytes: keyBytes).convert
         }
         (decoded.convertsKeys, decoded.deliversTombstones) = (keyBytes != nil, self.call.boolean("tombstones") == true)

@@ -6,6 +6,7 @@ internal import TableFormats
 /// A conversion of the results of a FluentAI batch job, which are encoded keys and values, to messages.
 final class ResultMessages {
     private let isJSON: Bool
+    private let style: ValueJSON.Style
     private let timeField: Buffer?
 
     /// Each header with its constant value, or with the name of the field that has its value.
@@ -17,6 +18,7 @@ final class ResultMessages {
     init(_ call: ConnectorSettings, isJSON: Bool) {
         func bytes(_ text: String) -> Buffer { Buffer(copying: Array(text.utf8)) }
         self.isJSON = isJSON
+        self.style = call.text("format") == "json" ? .sink : .bytes
         self.timeField = call.text("timestamp").map(bytes)
         guard case .map(let headers)? = call.options["headers"] else { return }
         // The planner starts each value with a character that distinguishes fields from constants.
@@ -34,6 +36,8 @@ final class ResultMessages {
                 let value = try ValueCodec.decode(value.engineBytes, in: &self.arena, text: .borrowed)
                 try self.append(key: key, value: value, to: block)
             }
+        } catch ValueWalkError.invalidText {
+            throw QueryError("invalid-value", "cannot write a result as a message: \(ValueWalkError.textAdvice)")
         } catch {
             throw error as? QueryError ?? QueryError("invalid-value", "cannot write a result as a message: \(error)")
         }
@@ -69,7 +73,7 @@ final class ResultMessages {
     private func append(_ value: Value, isJSON: Bool) throws -> Range<Int>? {
         guard isJSON || value.tag != .nil else { return nil }
         let start = self.buffer.count
-        var json = ValueJSON()
+        var json = ValueJSON(self.style)
         if !isJSON, Self.isText(value) {
             self.buffer.append(value.text)
         } else {

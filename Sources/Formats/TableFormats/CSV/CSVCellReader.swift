@@ -177,6 +177,21 @@ final class CSVCellReader: CellReader {
     }
 
     func cells(_ position: Int, rows: Selection?) -> Column {
+        let column = self.writtenCells(position, rows: rows)
+        guard self.settings.dialect.escapesFormulas else { return column }
+        let texts = column.texts
+        func isEscaped(_ row: Int) -> Bool { SpreadsheetFormula.isEscaped(texts.bytes(at: row).engineBytes) }
+        guard (0..<column.count).contains(where: isEscaped) else { return column }
+        var restored = CellColumn(capacity: column.count)
+        for row in 0..<column.count {
+            let text = texts.bytes(at: row)
+            let view = restored.arena.store(text[(isEscaped(row) ? 1 : 0)..<text.count])
+            if column.isNull(row) { restored.setNull(row) } else { restored.set(row, view) }
+        }
+        return restored.finish(count: column.count, owners: [])
+    }
+
+    private func writtenCells(_ position: Int, rows: Selection?) -> Column {
         if let column = self.parsed?.columns[position] { return rows.map(column.gathered) ?? column }
         guard let place = self.places[position], let index = self.index else {
             return Column(.bytes, repeating: .null, count: rows?.count ?? self.index?.rowCount ?? 0)
@@ -293,9 +308,6 @@ extension CSVCellReader {
             self.warnAboutSwallowedLines(at: offset)
         }
         guard file.repetition.mayMatch(record), file.repetition.match(record, syntax) == .repeated else { return true }
-        self.warn(about: "header") {
-            "the header is repeated at \(self.input.location(of: offset, in: file.resource)); such lines are skipped"
-        }
         return false
     }
 

@@ -11,24 +11,19 @@ final class CSVEncoder: TableEncoder {
         var separator = UInt8(ascii: ",")
         var nullText = ""
 
-        /// Whether spreadsheet formulas are escaped with a leading apostrophe, or nil to write them unchanged with a
-        /// warning.
-        var escapesFormulas: Bool?
+        /// Whether spreadsheet formulas are escaped with a leading apostrophe.
+        var escapesFormulas = true
     }
 
     private let fields: [Field]
     private let settings: Settings
-    private let warnings: TableWarnings
     private let nullText: Buffer
     private var text = EncodedText()
-    private var checksFormulas: Bool
 
-    init(_ fields: [Field], settings: Settings, warnings: TableWarnings) {
+    init(_ fields: [Field], settings: Settings) {
         self.fields = fields
         self.settings = settings
-        self.warnings = warnings
         self.nullText = Buffer(copying: Array(settings.nullText.utf8))
-        self.checksFormulas = settings.escapesFormulas != false
         guard settings.hasHeader else { return }
         self.append(fields.map { Column(.bytes, [.text($0.name)]) }, isText: fields.map { _ in true }, count: 1)
     }
@@ -54,7 +49,7 @@ final class CSVEncoder: TableEncoder {
                 if nulls[index]?[row] == 1 {
                     text.append(padded: nullText)
                 } else {
-                    let isFormula = isText[index] && self.checksFormulas && self.mustEscapeFormula(cell)
+                    let isFormula = isText[index] && self.settings.escapesFormulas && Self.isFormula(cell)
                     let isPlain =
                         !isFormula && cell.count > 0 && !cell.equals(nullText) && Self.isPlain(cell, separator)
                     if isPlain { text.append(padded: cell) } else { Self.quote(cell, isFormula: isFormula, to: &text) }
@@ -90,19 +85,8 @@ final class CSVEncoder: TableEncoder {
         text.append(quote)
     }
 
-    @inline(__always) private func mustEscapeFormula(_ cell: Columns.Bytes) -> Bool {
-        guard cell.count > 1, cell[0] <= UInt8(ascii: "@"), !cell.isDigit(at: 0) else { return false }
-        guard SpreadsheetFormula.matches(cell.engineBytes) else { return false }
-        if self.settings.escapesFormulas == nil { self.warn(about: cell) }
-        return self.checksFormulas
-    }
-
-    private func warn(about formula: Columns.Bytes) {
-        self.checksFormulas = false
-        self.warnings.report(
-            "the CSV output contains text that a spreadsheet would evaluate as a formula, such as '\(formula.excerpt)'; "
-                + "set escape_formulas to true to put an apostrophe before such text, or to false to keep it",
-            about: "formula"
-        )
+    @inline(__always) private static func isFormula(_ cell: Columns.Bytes) -> Bool {
+        cell.count > 1 && cell[0] <= UInt8(ascii: "@") && !cell.isDigit(at: 0)
+            && SpreadsheetFormula.matches(cell.engineBytes)
     }
 }

@@ -63,11 +63,7 @@ struct CSVRecordParser: ~Copyable {
     /// The fields as strings.
     ///
     /// This is not intended for the hot path.
-    var texts: [String] {
-        var texts: [String] = []
-        for index in 0..<self.fields.count { texts.append(CSVHeader.trimmed(self.found.text(of: self.fields[index]))) }
-        return texts
-    }
+    var texts: [String] { CSVHeader.written(self.found, self.fields, self.scanner.syntax) }
 }
 
 /// The dialect and the header of one CSV file, which are detected from its first bytes.
@@ -132,10 +128,6 @@ struct CSVFile {
             self.firstRecord = window.count
             return
         }
-        guard first.texts.count <= Self.columnLimit else {
-            let message = "cannot read '\(resource)': it has more than \(Self.columnLimit) columns"
-            throw QueryError("invalid-record", message, help: "check that the file is CSV")
-        }
         self.usedFieldCount = (first.texts.lastIndex { !$0.isEmpty } ?? -1) + 1
         self.names = first.texts.indices.map { CSVHeader.positionalName($0) }
         self.firstRecord = self.layout.start
@@ -196,6 +188,11 @@ struct CSVFile {
                 try window.refill()
                 continue
             }
+            guard parser.fields.count <= Self.columnLimit || !lines.isEmpty else {
+                let message = "cannot read '\(self.resource)': it has more than \(Self.columnLimit) columns"
+                throw QueryError("invalid-record", message, help: "check that the file is CSV")
+            }
+            guard parser.fields.count <= Self.columnLimit else { break }
             if !parser.scanner.isComment, parser.record.count >= parser.fields.count {
                 lines.append(Line(range: start..<end, texts: parser.texts))
             }

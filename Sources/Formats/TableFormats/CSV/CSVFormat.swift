@@ -25,6 +25,7 @@ struct CSVFormat: TableFormat {
             FormatOption("comment", kind: .character(mayBeEmpty: true)),
             FormatOption("decimal_separator", kind: .word([".", ","])),
             FormatOption("escape", kind: .character(mayBeEmpty: true)),
+            FormatOption("escape_formulas", kind: .flag),
             FormatOption("header", kind: .flag),
             FormatOption("names", "column_names", kind: .texts),
             FormatOption("null_padding", kind: .flag),
@@ -58,6 +59,7 @@ struct CSVFormat: TableFormat {
         settings.dialect.comment = options.character("comment")
         settings.dialect.skippedLines = options.integer("skip")
         settings.dialect.allowsShortRows = options.flag("null_padding") ?? false
+        settings.dialect.escapesFormulas = options.flag("escape_formulas") ?? !options.isForPrograms
         settings.nulls = NullTexts(options.texts("nullstr") ?? [""])
         settings.isHeaderDetected = settings.hasHeader == nil
         settings.followsPostgres = options.isPostgresCopy && options.isFormatGiven
@@ -189,12 +191,12 @@ struct CSVFormat: TableFormat {
             hasHeader: options.flag("header") ?? true,
             separator: try Self.separator(of: options) ?? CSVDialect.standardSeparator,
             nullText: options.text("nullstr") ?? "",
-            escapesFormulas: options.flag("escape_formulas")
+            escapesFormulas: options.flag("escape_formulas") ?? !options.isForPrograms
         )
         guard !settings.nullText.utf8.contains(where: [settings.separator, CSVDialect.quote, 0x0A, 0x0D].contains)
         else {
             throw QueryError("option-value", "nullstr must not contain the separator, a quote or a line break")
         }
-        return { CSVEncoder(fields, settings: settings, warnings: warnings) }
+        return { CSVEncoder(fields, settings: settings) }
     }
 }

@@ -242,6 +242,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         )
         options.formatName = formatName
         (options.isPostgresCopy, options.isFormatGiven) = (reference.isPostgresCopy, reference.format != nil)
+        options.isForPrograms = !reference.isOfFiles && self.connector(of: reference).traits.resource != .console
         let source =
             reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format)
         // CSV input can be split only if it is a file, because finding a split's first record requires random access.

@@ -69,6 +69,9 @@ struct FormatOptions: Sendable {
     /// Whether the files are the input of `COPY … FROM` in the PostgreSQL dialect.
     var isPostgresCopy = false
 
+    /// Whether the text is exchanged with a program, as in a topic, so that no spreadsheet will open it.
+    var isForPrograms = false
+
     /// Whether the statement names the format.
     var isFormatGiven = false
 

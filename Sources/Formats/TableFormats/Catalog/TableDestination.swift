@@ -71,6 +71,7 @@ extension FormatCatalog {
             for: "writing \(format.names[0])"
         )
         options.formatName = formatName ?? ""
+        options.isForPrograms = !reference.isOfFiles
         if reference.isOfFiles { self.warnOfIgnoredOptions(writing: reference.options) }
         let compression = try Self.compression(of: named == nil ? "" : reference.paths[0], format, options)
         func encoders(_ fields: [Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {

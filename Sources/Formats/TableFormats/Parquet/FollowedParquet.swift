@@ -60,7 +60,7 @@ package final class FollowedParquet: DecodedFile {
         }
         let options = decoding.options.mapValues(SettingValue.string)
         let call = ConnectorSettings(name: StandardConnector.fileSource, arguments: [], options: options)
-        self.lines = RecordLines(stored.fields, call, summary: path) { decoding.warn($0, "") }
+        self.lines = RecordLines(stored.fields, call)
         // The text without a path identifies the column in every file.
         for time in stored.integerTimes(in: path, for: request) {
             decoding.warn(time.recordWarning(source: path), time.recordWarning(source: ""))

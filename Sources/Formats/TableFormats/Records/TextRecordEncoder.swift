@@ -59,6 +59,7 @@ extension FormatCatalog {
         fields: [Field],
         options: [String: TableOption],
         inferredNames: Set<String> = [],
+        isOfFiles: Bool = false,
         summary: String
     ) throws(QueryError) -> any Table {
         let format = try Self.format(named: name)
@@ -69,6 +70,7 @@ extension FormatCatalog {
             for: "reading \(format.names[0])"
         )
         (checked.formatName, checked.inferredNames) = (name, inferredNames)
+        checked.isForPrograms = !isOfFiles
         let input = TableInput(
             MessageSample(summary: summary),
             framing: .stream,
@@ -89,7 +91,8 @@ extension FormatCatalog {
     package func recordEncoders(
         format name: String,
         fields: [Field],
-        options: [String: TableOption] = [:]
+        options: [String: TableOption] = [:],
+        isOfFiles: Bool = false
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> TextRecordEncoder {
         let format = try Self.format(named: name)
         let isCSV = format.content == .csv
@@ -102,7 +105,7 @@ extension FormatCatalog {
             ignoring: format.readOptions,
             for: "writing \(format.names[0])"
         )
-        checked.formatName = name
+        (checked.formatName, checked.isForPrograms) = (name, !isOfFiles)
         self.warnOfIgnoredOptions(writing: given)
         let encoders = try format.encoders(for: fields, options: checked, warnings: TableWarnings(self.warn))
         return { () throws(QueryError) in TextRecordEncoder(try encoders(), isCSV: isCSV) }

@@ -3,17 +3,17 @@ package import ConnectorKit
 internal import TableKit
 
 /// An encoder that turns typed rows into FluentAI records, each of which is a JSON object on its own line.
-///
-/// The checkpoints of a stream over typed files store offsets in this text, so it must never change.
 package struct RecordLines {
     let fields: [Field]
     private let rules: RecordRules
     private let encoder: JSONRowEncoder
 
-    /// Creates an encoder that follows options such as `:times`, and warns once about each column that loses values.
-    package init(_ fields: [Field], _ call: ConnectorSettings, summary: String, warn: @escaping (String) -> Void) {
+    /// Creates an encoder that follows options such as `:times`, and fails at a value that it would otherwise change.
+    ///
+    /// Set `isAddressed` if checkpoints store offsets in the text, which must then be the same in every release.
+    package init(_ fields: [Field], _ call: ConnectorSettings, isAddressed: Bool = false) {
         self.fields = fields
-        self.rules = RecordRules(call, summary: summary, warn: warn)
+        self.rules = RecordRules(call, isAddressed: isAddressed)
         self.encoder = JSONRowEncoder(fields.map { Field($0.name, .json) }, isArray: false, keepsNames: true)
     }
 
@@ -26,48 +26,31 @@ package struct RecordLines {
 }
 
 /// The rules for converting typed SQL values to the values of a FluentAI record.
-///
-/// Isolation: one thread.
-private final class RecordRules {
+private struct RecordRules {
     private let times: String?
     private let decimals: String?
     private let bytes: String?
     private let floats: String?
+    private let isAddressed: Bool
 
-    /// Whether nested values ignore the options and no loss is reported, which released jobs over Parquet rely on.
-    private let isFrozen: Bool
-    private let summary: String
-    private let warn: (String) -> Void
-    private var reported: Set<String> = []
-
-    init(_ call: ConnectorSettings, summary: String, warn: @escaping (String) -> Void) {
+    init(_ call: ConnectorSettings, isAddressed: Bool) {
         self.times = call.text("times")
         self.decimals = call.text("decimals")
-        (self.bytes, self.floats) = (call.text("bytes"), call.text("floats"))
-        (self.isFrozen, self.summary, self.warn) = (call.text("format") == "parquet", summary, warn)
+        (self.bytes, self.floats, self.isAddressed) = (call.text("bytes"), call.text("floats"), isAddressed)
     }
 
-    /// Warns if a row loses its value, unless the program has chosen a representation with `option`.
-    @inline(__always) private func check(
+    /// Throws at the first row that would lose its value.
+    @inline(__always) private static func check(
         _ column: Column,
         of field: Field,
-        unless option: String?,
-        _ loss: Loss,
+        has problem: String,
+        help: String,
         isLost: (Int) -> Bool
-    ) {
-        guard option == nil, !self.isFrozen, !self.reported.contains(field.name),
-            (0..<column.count).contains(where: { isLost($0) && !column.isNull($0) })
-        else { return }
-        self.reported.insert(field.name)
-        self.warn("the column '\(field.name)' of '\(self.summary)' has \(loss.rawValue)")
-    }
-
-    private enum Loss: String {
-        case times = "times that are rounded down to milliseconds; give the source :times 'text to keep them"
-        case digits = "numbers with more digits than a float preserves; give the source :decimals 'text to keep them"
-        case floats =
-            "NaN or infinite values, which sinks may write as null; give the source :floats 'text to keep them"
-        case bytes = "bytes that are not plain text, which sinks may change; give the source :bytes 'hex to keep them"
+    ) throws(QueryError) {
+        guard let row = (0..<column.count).first(where: { !column.isNull($0) && isLost($0) }) else { return }
+        var error = QueryError("inexact-value", "the column '\(field.name)' has \(problem)", help: help)
+        error.row = row
+        throw error
     }
 
     /// Returns the JSON text of each value.
@@ -75,12 +58,10 @@ private final class RecordRules {
         switch field.type {
         case .date, .time, .timestamp, .timestamptz:
             guard self.times != "text" else { break }
-            if field.type != .date {
-                self.check(column, of: field, unless: self.times, .times) { [times = column.int64s] in
-                    times[$0] % 1_000 != 0
-                }
-            }
-            return try self.instants(column, of: field)
+            let times = column.int64s
+            guard field.type != .date, self.times == nil, (0..<column.count).contains(where: { times[$0] % 1_000 != 0 })
+            else { return try self.instants(column, of: field) }
+            return try self.fractionalInstants(column, of: field)
         case .decimal(let precision, let scale):
             if self.decimals == "scaled" {
                 return try TextConversion.json(column, .decimal(precision: precision, scale: 0))
@@ -92,18 +73,16 @@ private final class RecordRules {
             }
             return text
         case .double where self.floats != "text":
-            self.check(column, of: field, unless: self.floats, .floats) { [values = column.doubles] in
-                !values[$0].isFinite
-            }
             // The engine reads NaN and the infinities without quotes.
             return TextConversion.format(column, .double)
         case .bytea where self.bytes != "hex":
-            self.check(column, of: field, unless: self.bytes, .bytes) { [texts = column.texts] in
-                !texts.bytes(at: $0).isUTF8 || texts.bytes(at: $0).isHexLiteral
+            // A typed sink would decode such bytes.
+            let (texts, help) = (column.texts, "give the source :bytes 'hex to keep them, or :bytes 'string")
+            try Self.check(column, of: field, has: "bytes that look like hexadecimal text", help: help) {
+                self.bytes == nil && texts.bytes(at: $0).isHexLiteral
             }
             return try TextConversion.json(column, .text)
-        case .json, .list, .map, .structure:
-            if !self.isFrozen { return try self.documents(column, of: field) }
+        case .json, .list, .map, .structure: return try self.documents(column, of: field)
         default: break
         }
         return try TextConversion.json(column, field.type)
@@ -122,7 +101,9 @@ private final class RecordRules {
         let texts = json.texts
         guard self.decimals == "text" else {
             // A number in a JSON value has no scale, so `'scaled` does not apply to it.
-            self.check(json, of: field, unless: self.decimals == "scaled" ? nil : self.decimals, .digits) {
+            guard self.decimals != "rounded" else { return json }
+            let help = "give the source :decimals 'text to keep them, or :decimals 'rounded"
+            try Self.check(json, of: field, has: "numbers with more digits than a float preserves", help: help) {
                 FloatDigits.firstInexactNumber(in: texts.bytes(at: $0)) != nil
             }
             return json
@@ -145,6 +126,25 @@ private final class RecordRules {
         case .map(let key, let value): .map(key: key, value: self.withDecimalsAsJSON(value))
         case .structure(let members): .structure(members.map { .init($0.name, self.withDecimalsAsJSON($0.type)) })
         default: type
+        }
+    }
+
+    /// Returns milliseconds, of which those with microseconds have three decimal places.
+    private func fractionalInstants(_ column: Column, of field: Field) throws(QueryError) -> Column {
+        let (times, help) = (column.int64s, "give the source :times 'text or 'micros to keep them, or :times 'millis")
+        let limit = self.isAddressed ? 0 : UInt64(RecordTime.exactLimit) * 1_000
+        try Self.check(column, of: field, has: "microseconds that would be lost", help: help) {
+            times[$0] % 1_000 != 0 && times[$0].magnitude >= limit
+        }
+        return try .nested(count: column.count, nulls: column.nulls) { row, writer in
+            let (whole, fraction) = times[row].magnitude.quotientAndRemainder(dividingBy: 1_000)
+            if times[row] < 0 { writer.append("-") }
+            writer.append(integer: Int64(whole))
+            guard fraction > 0 else { return }
+            writer.append(".")
+            if fraction < 100 { writer.append("0") }
+            if fraction < 10 { writer.append("0") }
+            writer.append(integer: Int64(fraction))
         }
     }
 

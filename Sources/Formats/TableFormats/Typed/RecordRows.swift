@@ -1,5 +1,6 @@
 package import Columns
 internal import Engine
+internal import TableKit
 
 /// A converter from the JSON lines of a FluentAI job to typed rows.
 ///
@@ -9,7 +10,6 @@ package final class RecordRows {
     private let summary: String
     private let names: [[UInt8]]
     private let defaults: [FieldDefaults]
-    private let decodesHex: Bool
     private var completed = TextWriter()
     private var lines = JSONMemberIndex()
     private var object = JSONMemberIndex()
@@ -18,10 +18,9 @@ package final class RecordRows {
     /// The JSON text of each column in the current result.
     private var row: [Columns.Bytes?]
 
-    /// Creates a converter; with a schema, a string such as `\x00ff` in a column of bytes is hexadecimal.
+    /// Creates a converter, for which a string such as `\x00ff` in a column of bytes is hexadecimal.
     package init(_ fields: [Field], summary: String, schema: RecordSchema? = nil) {
         self.defaults = fields.map { FieldDefaults($0.type, path: [$0.name], in: schema?.defaults ?? [:]) }
-        self.decodesHex = schema != nil
         self.fields = fields
         self.summary = summary
         self.names = fields.map { Array($0.name.utf8) }
@@ -204,7 +203,7 @@ package final class RecordRows {
     private static let numberMarker: UInt8 = 0xFF
 
     private func converted(_ cells: Column, to field: Field) throws(QueryError) -> Column {
-        if field.type == .bytea, self.decodesHex {
+        if field.type == .bytea {
             return try .nested(count: cells.count, nulls: cells.nulls) { row, writer in
                 let text = cells.texts.bytes(at: row)
                 guard text.isHexLiteral else { return writer.append(text) }
@@ -212,6 +211,12 @@ package final class RecordRows {
                 for index in stride(from: 2, to: text.count, by: 2) {
                     writer.append(byte: digit(index) << 4 | digit(index + 1))
                 }
+            }
+        }
+        if field.type == .text || field.takesJSON, !field.type.leaves.contains(.bytea) {
+            for row in 0..<cells.count where !cells.isNull(row) && !cells.texts.bytes(at: row).isUTF8 {
+                let help = "give its source an encoding, such as :encoding \"windows-1252\", or use a column of bytes"
+                throw self.error("a value of the column '\(field.name)' is not valid UTF-8", help: help)
             }
         }
         guard field.type.storage != .bytes || field.type.isNested else { return cells }
@@ -225,16 +230,22 @@ package final class RecordRows {
             var text = cells.texts.bytes(at: row)
             let isNumber = text.count > 0 && text[0] == Self.numberMarker
             if isNumber { text = text[1..<text.count] }
-            guard isNumber, let milliseconds = Int64(text.string), range.contains(milliseconds) else {
+            guard isNumber, let microseconds = Self.microseconds(text.string, in: range) else {
                 let problem = "'\(text.excerpt)' is not a valid \(field.type) for the column '\(field.name)'"
                 throw self.error(problem, help: "change the value, or the type in :columns")
             }
-            let day = Interval.dayMicroseconds / 1_000
+            let day = Interval.dayMicroseconds
             values.int64s[row] =
-                field.type == .date ? milliseconds / day - (milliseconds % day < 0 ? 1 : 0) : milliseconds * 1_000
+                field.type == .date ? microseconds / day - (microseconds % day < 0 ? 1 : 0) : microseconds
         }
         values.nulls = cells.nulls
         return values
+    }
+
+    private static func microseconds(_ milliseconds: String, in range: Range<Int64>) -> Int64? {
+        if let whole = Int64(milliseconds) { return range.contains(whole) ? whole * 1_000 : nil }
+        guard let time = Double(milliseconds).flatMap(RecordTime.microseconds) else { return nil }
+        return time >= range.lowerBound * 1_000 && time < range.upperBound * 1_000 ? time : nil
     }
 
     /// The range of timestamps from the year 1 to the year 9999, in milliseconds.

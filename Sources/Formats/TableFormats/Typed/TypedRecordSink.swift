@@ -1,15 +1,9 @@
 internal import Columns
 internal import ConnectorKit
-internal import Platform
-internal import QueryEngine
 internal import TableKit
-internal import ObjectStorage
 
 /// A sink that converts the JSON lines of a FluentAI batch job to typed rows, and encodes them for another sink.
 struct TypedRecordSink: ForwardingSink {
-    /// The memory in which one writer of partitioned output sorts its rows.
-    private static let sortBytes = 16 << 20
-
     private(set) var base: any Sink
     private let fields: [Field]
     private var schema: RecordSchema?
@@ -33,9 +27,7 @@ struct TypedRecordSink: ForwardingSink {
         self.schema = parts.schema
         self.makeEncoder = { sink throws(QueryError) in
             guard let partitioning else { return try parts.encoders(for: parts.fields)() }
-            let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
-            let directory = ObjectURL(sink.summary) != nil ? LocalScratchSpace.standardDirectory : sink.summary
-            return partitioning.makeEncoder(OperatorContext(memory: memory, spill: TemporaryRuns(directory: directory)))
+            return partitioning.makeEncoder(ofRecordsFor: sink)
         }
     }
 

@@ -55,6 +55,9 @@ struct TypedRecordSource: CapableSource {
     fileprivate var isStreamed = false
     private var hasSnapshots = false
 
+    /// Whether a stream can resume at an offset in the JSON lines.
+    fileprivate var isAddressed = false
+
     init(
         _ files: any FileSource,
         call: ConnectorSettings,
@@ -89,19 +92,20 @@ struct TypedRecordSource: CapableSource {
     }
 
     private func streamed() -> any Source {
+        var source = self
+        source.isAddressed = self.files != nil || self.hasSnapshots
         guard self.files != nil else {
             let positions = OnePassSource.Positions.bytes { () throws(ConnectorError) in
                 let conversions = OptionDeclaration.typedValues.map { self.call.text($0.name) ?? "" }
                 return (try self.table("").fields.map { "\($0.name) \($0.type)" } + conversions).joined(separator: ",")
             }
             return OnePassSource(
-                self,
+                source,
                 emptyBlock: [UInt8(ascii: "\n")],
                 positions: positions,
                 isStable: self.hasSnapshots
             )
         }
-        var source = self
         source.isStreamed = true
         return source
     }
@@ -308,8 +312,7 @@ private final class TypedRecordReader: SourceReader {
         self.encoder = RecordLines(
             request.columns.map { fields[$0] },
             source.call,
-            summary: source.summary,
-            warn: source.losses.report
+            isAddressed: source.isAddressed
         )
         self.weightLeft = weightBytes
         self.nextOffset = source.isStreamed ? 0 : nil

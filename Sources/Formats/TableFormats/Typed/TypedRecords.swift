@@ -44,9 +44,10 @@ package enum TypedRecords {
                 return TypedRecordSink(try connector.makeSink(call, writing: schema), fields: schema.fields)
             }
         }
-        guard let files = sink.capabilities.variants.files, let parts = try Self.parts(of: call, summary: sink.summary)
-        else {
-            return sink
+        guard let files = sink.capabilities.variants.files else { return sink }
+        guard let parts = try Self.parts(of: call, summary: sink.summary) else {
+            guard let names = call.texts("partition-by") else { return sink }
+            return try Self.checking(call) { () throws(QueryError) in try PartitionedTextSink(files, by: names, call) }
         }
         return try Self.checking(call) { () throws(QueryError) in
             try TypedRecordSink(files, parts: parts, partitionedBy: call.texts("partition-by"))
@@ -157,7 +158,7 @@ extension FormatCatalog {
     package static let typedFormats = Self.formats.filter { $0.content == .bytes }.map {
         TypedFormat(
             $0.names[0],
-            readOptions: $0.readOptions.map(\.declaration) + OptionDeclaration.binaryValues,
+            readOptions: $0.readOptions.map(\.declaration),
             writeOptions: $0.writeOptions.map(\.declaration)
         )
     }

@@ -133,6 +133,11 @@ extension OptionDeclaration {
         OptionDeclaration("decimals", .word(["text", "scaled", "rounded"])),
         OptionDeclaration("times", .word(["millis", "micros", "text"])),
     ]
+
+    /// The options that select how the values that JSON cannot represent become FluentAI values.
+    package static let binaryValues = [
+        OptionDeclaration("bytes", .word(["string", "hex"])), OptionDeclaration("floats", .word(["number", "text"])),
+    ]
 }
 
 extension SettingRule {

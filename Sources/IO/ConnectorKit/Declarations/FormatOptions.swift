@@ -9,7 +9,9 @@ extension OptionDeclaration {
     ///
     /// Set `ofMessages` if each record arrives as a separate message, in which case there are no leading lines to skip.
     public static func readFormat(_ names: [String] = Self.formats, ofMessages: Bool = false) -> [OptionDeclaration] {
-        let csv = names.contains("csv") ? Self.csvRead.filter { !ofMessages || $0.name != "skip" } : []
+        let csv =
+            names.contains("csv")
+            ? Self.csvRead.filter { !ofMessages || !["skip", "escape-formulas"].contains($0.name) } : []
         return [OptionDeclaration("format", .format(names))] + csv
     }
 
@@ -31,6 +33,7 @@ extension OptionDeclaration {
         OptionDeclaration("comment", .separator),
         OptionDeclaration("decimal", .word([",", "."])),
         OptionDeclaration("escape", .either([.separator, .word(["\""])])),
+        OptionDeclaration("escape-formulas", .boolean),
         OptionDeclaration("header", .boolean), OptionDeclaration("quote", .boolean),
         OptionDeclaration("separator", .separator),
         OptionDeclaration("short-rows", .boolean),

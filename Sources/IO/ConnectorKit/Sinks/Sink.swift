@@ -99,6 +99,9 @@ public struct SinkPart: Hashable, Sendable {
     /// The sink-specific identifier of the part, such as a file name.
     public let token: String
 
+    /// The shape of the text that the engine has written to the part.
+    package var shape = TextShape()
+
     public init(partition: Int, attempt: Int, bytes: Int64, token: String) {
         self.partition = partition
         self.attempt = attempt

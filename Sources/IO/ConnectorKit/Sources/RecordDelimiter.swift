@@ -8,15 +8,39 @@ package struct RecordDelimiter: Sendable {
     private static let newline = UInt8(ascii: "\n")
     private static let carriageReturn = UInt8(ascii: "\r")
 
-    private let bytes: [UInt8]
+    private var bytes: [UInt8]
 
     /// Returns nil if the text is empty or longer than ``bytesLimit``.
     package init?(_ text: String) {
         guard (1...Self.bytesLimit).contains(text.utf8.count) else { return nil }
         self.bytes = Array(text.utf8)
+        self.followsFile =
+            self.bytes.count > 1 && self.bytes.contains(Self.newline) && !self.bytes.contains(Self.carriageReturn)
     }
 
     package var count: Int { self.bytes.count }
+
+    /// The number of leading bytes of a file that determine its line endings.
+    package static let headBytes = 16 << 10
+
+    /// Whether the newlines stand for the line endings of each file.
+    ///
+    /// A single line ending, or one with a carriage return, is chosen to keep the other kinds inside records.
+    private var followsFile = false
+
+    /// Returns the delimiter with the line endings of the file that starts with these bytes.
+    package func adapted(to text: [UInt8]) -> RecordDelimiter {
+        let head = text.prefix(Self.headBytes)
+        guard self.followsFile, head.contains(Self.carriageReturn), head.firstRange(of: self.bytes) == nil else {
+            return self
+        }
+        let newline = head.firstIndex(of: Self.newline)
+        if let newline, newline == 0 || head[newline - 1] != Self.carriageReturn { return self }
+        let ending = newline == nil ? [Self.carriageReturn] : [Self.carriageReturn, Self.newline]
+        var adapted = self
+        adapted.bytes = self.bytes.flatMap { $0 == Self.newline ? ending : [$0] }
+        return adapted
+    }
 
     /// Returns the index of the first occurrence that lies completely in `from ..< to`.
     package func first(in memory: UnsafeRawPointer, from: Int, to: Int) -> Int? {
@@ -32,19 +56,14 @@ package struct RecordDelimiter: Sendable {
 
     /// Returns the first text that would be this delimiter if it had other line endings, and so fails to end a record.
     ///
-    /// A delimiter of one line ending is chosen to keep the other kinds inside records, so it has no such text if it
-    /// occurs itself.
-    package func nearMiss(in memory: UnsafeRawPointer, count: Int) -> String? {
+    /// A delimiter that states its line endings has no such text unless it is missing from the first block of a file.
+    package func nearMiss(in memory: UnsafeRawPointer, count: Int, isFirst: Bool) -> String? {
         if !self.bytes.contains(Self.carriageReturn) {
             guard self.bytes.contains(Self.newline), unsafe memchr(memory, Int32(Self.carriageReturn), count) != nil
             else { return nil }
         }
         let text = unsafe UnsafeRawBufferPointer(start: memory, count: count)
-        if Self.lineEndingLength(in: self.bytes, at: 0) == self.count,
-            unsafe self.first(in: memory, from: 0, to: count) != nil
-        {
-            return nil
-        }
+        if !self.followsFile, unsafe !isFirst || self.first(in: memory, from: 0, to: count) != nil { return nil }
         let leader = self.bytes[0]
         var index = 0
         while index < count {

@@ -28,6 +28,9 @@ public struct SplitPlace: Hashable, Sendable {
     /// The types that the engine inferred for all splits of the source.
     package var schema: SchemaReference?
 
+    /// The shape that the job which wrote the file has recorded, if any.
+    package var shape = TextShape()
+
     package var fieldNames: [String] { self.fields.map(\.name) + self.emptyFields }
 
     public init(file: String, fields: [Field] = []) {

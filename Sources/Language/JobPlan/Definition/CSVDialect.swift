@@ -22,10 +22,8 @@ package struct CSVDialect: Hashable, Sendable {
     /// If nil, quoting is enabled, and a warning is issued if that appears to be wrong for the data.
     package var quotes: Bool?
 
-    /// Whether output text that a spreadsheet would evaluate as a formula is prefixed with an apostrophe.
-    ///
-    /// If nil, such text is written unchanged and a warning is issued.
-    package var escapesFormulas: Bool?
+    /// Whether text that a spreadsheet would evaluate as a formula is written with an apostrophe, and read without it.
+    package var escapesFormulas = true
 
     /// The number of lines to skip at the start of each file.
     package var skippedLines: Int?

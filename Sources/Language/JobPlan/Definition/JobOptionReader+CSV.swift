@@ -1,8 +1,8 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// Returns the CSV dialect that a call specifies.
-    mutating func dialect(of call: ConnectorCall) -> CSVDialect {
+    /// Returns the CSV dialect that a call specifies for a source or sink, which may be the call itself.
+    mutating func dialect(of call: ConnectorCall, for connector: ConnectorCall) -> CSVDialect {
         var dialect = CSVDialect(hasHeader: false, separator: self.character("separator", of: call))
         if let names = self.names(of: call) {
             dialect.hasHeader = true
@@ -14,7 +14,9 @@ extension JobOptionReader {
         dialect.comment = self.character("comment", of: call)
         dialect.allowsShortRows = self.flag("short-rows", of: call)
         dialect.quotes = self.optionalFlag("quote", of: call)
-        dialect.escapesFormulas = self.optionalFlag("escape-formulas", of: call)
+        // Messages and requests go to programs, and not to spreadsheets.
+        dialect.escapesFormulas =
+            self.optionalFlag("escape-formulas", of: call) ?? !connector.traits.isDisjoint(with: [.files, .console])
         if let lines = call.option("skip"), lines != .nil {
             if case .integer(let count) = lines, (0...1_000).contains(count) {
                 dialect.skippedLines = Int(count)

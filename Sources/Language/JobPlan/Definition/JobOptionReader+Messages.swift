@@ -24,6 +24,8 @@ extension JobOptionReader {
             dialect.isPrinted = true
             return (call, .csv(dialect))
         }
+        // The sink formats each record itself, after it has removed the fields that name its folder.
+        if call.traits.contains(.files), (call.option("partition-by") ?? .nil) != .nil { return (call, .typed) }
         guard call.hasMessages else { return (call, format) }
         if let option = MessageOptions(call, isRekeyed: true).streamOption { self.refuseInBatch(option, of: call) }
         guard case .map(let entries)? = call.option("headers") else { return (call, .stored) }

@@ -151,13 +151,13 @@ extension JobOptionReader {
             return isJSON ? .json : standard
         }
         if case .connector(let format) = value, format.name == "csv" {
-            return .csv(self.dialect(of: format))
+            return .csv(self.dialect(of: format, for: call))
         }
         switch value.optionText {
         case "text": return .text
         case "json": return .json
         case "bytes", "raw": return .bytes
-        case "csv": return .csv(self.dialect(of: call))
+        case "csv": return .csv(self.dialect(of: call, for: call))
         // The connector validates any other format, and converts between it and JSON records.
         case .some where call.option("format") == value: return .json
         case .some(let name):

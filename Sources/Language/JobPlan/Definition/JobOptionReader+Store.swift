@@ -13,7 +13,12 @@ extension JobOptionReader {
     ///
     /// Sinks in the transactional store accept values rather than text.
     mutating func sinkFormat(of sink: ConnectorCall) -> RecordFormat {
-        sink.isStoreSink ? .stored : self.format(of: sink, fallback: nil)
+        guard !sink.isStoreSink else { return .stored }
+        let format = self.format(of: sink, fallback: nil)
+        guard format == .json else { return format }
+        // An HTTP sink takes JSON too, but does not convert it.
+        let isTable = sink.traits.contains(.jsonRecords) && !sink.traits.contains(.secretURL)
+        return isTable || sink.option("format")?.optionText.map { $0 != "json" } == true ? .typed : .json
     }
 
     /// Reports an error if a store sink, such as a map or queue, is given for an option whose output is JSON records.

@@ -17,12 +17,16 @@ package enum RecordFormat: Hashable, Sendable {
     ///
     /// Only sinks use this format.
     case stored
+    /// JSON lines that the sink converts to typed rows, and whose strings may therefore hold any bytes.
+    ///
+    /// Only sinks use this format.
+    case typed
 
     /// The name of the format in programs.
     package var name: String {
         switch self {
         case .text: "text"
-        case .json: "json"
+        case .json, .typed: "json"
         case .csv: "csv"
         case .bytes: "bytes"
         case .stored: "values"

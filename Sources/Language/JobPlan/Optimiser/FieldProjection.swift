@@ -14,7 +14,7 @@ struct FieldProjection {
             break
         case .csv(let dialect) where dialect.hasHeader:
             break
-        case .text, .bytes, .csv, .stored:
+        case .text, .bytes, .csv, .stored, .typed:
             self.function = MapFunction(whole: map)
             self.rewrite = Rewrite(
                 .projection,

@@ -58,7 +58,7 @@ extension JobOptionReader {
         switch format {
         case .json: break
         case .csv(let dialect) where dialect.hasHeader: break
-        case .text, .csv, .bytes, .stored:
+        case .text, .csv, .bytes, .stored, .typed:
             let message = "a table needs records with named fields, which the format \(format.name) does not have"
             self.reportTable(message, at: call)
             return nil

@@ -5,8 +5,8 @@ internal import JobPlan
 
 /// A reader that returns a job's output one record at a time, for `job:get-results`.
 ///
-/// Text records are returned as `[key value]`, with fields that look like numbers converted to numbers. JSON and CSV
-/// records are returned as they were written.
+/// Text records are returned as `[key value]`, with the types that the result has recorded. JSON and CSV records are
+/// returned as they were written.
 final class ResultReader {
     private let source: any Source
     private let format: RecordFormat
@@ -16,7 +16,7 @@ final class ResultReader {
     private var reader: (any SourceReader)?
     private let block = SourceBlock(capacity: 256 << 10)
     private var position = 0
-    private var scratch = ByteBuffer()
+    private var shape = TextShape()
 
     init(
         _ definition: JobDefinition,
@@ -51,6 +51,9 @@ final class ResultReader {
 
     private static let framing = Framing.lines(lengthLimit: 256 << 20)
 
+    /// The shape of a stored result that has recorded none.
+    private static let assumedShape = TextShape(key: [.number, .collection], value: [.number, .collection])
+
     func rewind() throws(EvaluationError) {
         self.reader?.close()
         self.reader = nil
@@ -67,7 +70,7 @@ final class ResultReader {
         } catch {
             throw EvaluationError(.host(message: error.message), at: self.range)
         }
-        guard let value = self.value(of: self.line(), in: &arena) else {
+        guard let value = try self.value(of: self.line(), in: &arena) else {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: self.range)
         }
         return value
@@ -80,6 +83,8 @@ final class ResultReader {
         guard let reader = self.reader else {
             guard self.nextSplit < self.splits.count else { return false }
             self.reader = try self.source.makeReader(for: self.splits[self.nextSplit], framing: Self.framing)
+            let recorded = self.source.place(of: self.splits[self.nextSplit])?.shape ?? []
+            self.shape = recorded.isEmpty ? Self.assumedShape : recorded
             self.nextSplit += 1
             return true
         }
@@ -103,17 +108,17 @@ final class ResultReader {
     /// Parses a line.
     ///
     /// Returns nil if the arena is full.
-    private func value(of line: Bytes, in arena: inout Arena) -> Value? {
+    private func value(of line: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value? {
         switch self.format {
-        case .json:
+        case .json, .typed:
             // A line that is not valid JSON is returned as a string.
             return (try? JSONReader.read(line, in: &arena)) ?? arena.makeText(.string, copying: line)
         case .text:
             guard let tab = line.firstIndex(of: Self.tab, from: 0) else {
                 return arena.makeText(.string, copying: line)
             }
-            guard let key = self.scalar(line.slice(0, tab), in: &arena),
-                let value = self.scalar(line.slice(tab + 1, line.count), in: &arena),
+            guard let key = try self.field(line.slice(0, tab), among: self.shape.key, in: &arena),
+                let value = try self.field(line.slice(tab + 1, line.count), among: self.shape.value, in: &arena),
                 let pair = arena.makeElements(2)
             else { return nil }
             pair[0] = key
@@ -127,40 +132,17 @@ final class ResultReader {
     private static let tabBytes: StaticString = "\t"
     private static var tab: Bytes { unsafe Bytes(start: Self.tabBytes.utf8Start, count: 1) }
 
-    private func scalar(_ text: Bytes, in arena: inout Arena) -> Value? {
-        // Numbers are never written with a leading zero or a plus sign, so such text is a string.
-        if text.count > 0, !text.hasCodePrefix {
-            if let integer = NumberText.integer(of: text) { return Value(integer) }
-            if LongInteger.isCanonical(text) { return arena.makeText(.longInteger, copying: text) }
-            if let float = NumberText.float(of: text) { return Value(float) }
+    private func field(
+        _ text: Bytes,
+        among kinds: TextShape.Kinds,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value? {
+        guard TextField.isAmbiguous(text, among: kinds) else {
+            return TextField.value(of: text, among: kinds, in: &arena)
         }
-        if text.count > 0, text[0] == UInt8(ascii: "{") || text[0] == UInt8(ascii: "["),
-            let value = try? JSONReader.read(text, in: &arena)
-        {
-            return value
-        }
-        self.unescape(text)
-        return arena.makeText(.string, copying: self.scratch.bytes)
-    }
-
-    /// Reverses the text format's escaping of tabs, newlines and backslashes.
-    private func unescape(_ text: Bytes) {
-        self.scratch.removeAll()
-        var index = 0
-        while index < text.count {
-            let byte = text[index]
-            index += 1
-            guard byte == UInt8(ascii: "\\"), index < text.count else {
-                self.scratch.append(byte)
-                continue
-            }
-            switch text[index] {
-            case UInt8(ascii: "t"): self.scratch.append(UInt8(ascii: "\t"))
-            case UInt8(ascii: "n"): self.scratch.append(UInt8(ascii: "\n"))
-            case UInt8(ascii: "r"): self.scratch.append(UInt8(ascii: "\r"))
-            case let other: self.scratch.append(other)
-            }
-            index += 1
-        }
+        let message =
+            "cannot read '\(text.string.prefix(40))' from '\(self.source.summary)': the job has emitted both strings "
+            + "and other values that are written in this way; give its output :format 'json"
+        throw EvaluationError(.host(message: message), at: self.range)
     }
 }

@@ -12,9 +12,6 @@ extension FileFinder.File {
 }
 
 extension FilesSource {
-    /// The number of objects whose first bytes are checked for a wrong encoding.
-    private static let sampledObjectLimit = 2
-
     /// Opens a file of any node, or an object that is read sequentially up to `end`.
     func open(_ path: String, upTo end: Int64? = nil) throws(ConnectorError) -> OpenFile {
         guard let file = try self.remote?.open(path) else {
@@ -34,14 +31,6 @@ extension FilesSource {
             if try SplitOpening.isPlain(self.open(split.resource)) { paths.insert(Array(split.resource.utf8)) }
         }
         return paths
-    }
-
-    /// Returns the objects whose encoding is worth a request.
-    static func encodingSamples(of objects: [FileFinder.File]) -> [FileFinder.File] {
-        objects.prefix(self.sampledObjectLimit).filter { file in
-            CompressionFormat(fileName: file.path) == nil
-                && ![".parquet", ".avro"].contains { file.path.hasSuffix($0) }
-        }
     }
 }
 

@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import ObjectStorage
 private import Platform
 
@@ -101,6 +102,7 @@ package struct BucketManifest: Equatable, Sendable {
 
     /// The objects that the commit replaced, which may not have been removed yet.
     var replaced: [String]
+    var shape = TextShape()
 
     /// Returns whether the content of a `_SUCCESS` object is meant to be a manifest.
     static func isManifest(_ bytes: [UInt8]) -> Bool { bytes.starts(with: self.start.utf8) }
@@ -109,7 +111,7 @@ package struct BucketManifest: Equatable, Sendable {
         let head = #""run":\#(QuotedTexts.quoted(self.run)),"job":\#(QuotedTexts.quoted(self.job)),"#
         let files = self.files.map { #"{"name":\#(QuotedTexts.quoted($0))}"# }.joined(separator: ",")
         let lists = #""parts":\#(self.files.count),"files":[\#(files)],"replaced":\#(QuotedTexts.list(self.replaced))"#
-        return Array("\(Self.start)\(head)\(lists)}\n".utf8)
+        return Array("\(Self.start)\(head)\(self.shape.member)\(lists)}\n".utf8)
     }
 }
 
@@ -118,6 +120,7 @@ extension BucketManifest {
         guard let values = QuotedTexts.values(in: bytes), let run = values["run"]?.first, let job = values["job"]?.first
         else { return nil }
         self.init(run: run, job: job, files: values["name"] ?? [], replaced: values["replaced"] ?? [])
+        self.shape = TextShape(text: values["text"]?.first ?? "")
         guard self.bytes == bytes else { return nil }
     }
 }

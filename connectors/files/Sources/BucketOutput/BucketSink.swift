@@ -109,13 +109,14 @@ final class BucketSink: FileSink {
 
     func commit(_ parts: [SinkPart]) throws(ConnectorError) {
         let uploads = try self.folder.tokens(parts.map(\.token)).flatMap(\.uploads)
+        let shape = TextShape(of: parts)
         try self.state.withLock { state throws(ConnectorError) in
             if !state.fence.earlierRuns.isEmpty {
                 // No object of an earlier run can appear after this, so the listing finds all of them.
                 try state.fence.confirm()
                 try self.folder.abortUploads(of: state.fence.earlierRuns)
             }
-            for _ in 0..<BucketFence.attemptLimit where try self.tryToCommit(uploads, &state) {
+            for _ in 0..<BucketFence.attemptLimit where try self.tryToCommit(uploads, shape, &state) {
                 return ConnectorCaller.cleaningUp {
                     try self.folder.abortUploads(of: [self.run])
                     try state.fence.confirm { owner in
@@ -130,7 +131,11 @@ final class BucketSink: FileSink {
     }
 
     /// Commits the uploads, or returns false if the commit of an earlier owner took effect in the meantime.
-    private func tryToCommit(_ uploads: [ObjectUpload], _ state: inout State) throws(ConnectorError) -> Bool {
+    private func tryToCommit(
+        _ uploads: [ObjectUpload],
+        _ shape: TextShape,
+        _ state: inout State
+    ) throws(ConnectorError) -> Bool {
         let files = uploads.map { BucketName.relative($0.key, to: self.folder.prefix) }
         let contents = try self.folder.contents(unfinished: state.fence.owner.runs)
         let garbage = contents.garbage.filter { BucketName.run(of: $0) != self.run }
@@ -149,6 +154,7 @@ final class BucketSink: FileSink {
             files: kept + files,
             replaced: replaced.sorted() + garbage
         )
+        if kept.isEmpty { manifest.shape = shape }
         if !state.mayHaveCommitted { state.unlisted = files }
         try self.folder.complete(uploads, advice: "run the job again")
         (state.unlisted, state.mayHaveCommitted) = ([], true)

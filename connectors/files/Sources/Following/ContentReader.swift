@@ -105,7 +105,7 @@ final class ContentReader {
             throw error.error("read '\(path)'")
         }
         let split = Split(id: SplitID(rawValue: 0), resource: path, start: 0, end: nil, weightBytes: 0)
-        let opening = SplitOpening(split: split, framing: .stream, encoding: encoding)
+        let opening = SplitOpening(split: split, framing: .stream, encoding: encoding, mayGrow: true)
         let block = SourceBlock(capacity: blockBytes)
         block.keepsHoles = true
         self.decoded = (try opening.makeReader(duplicate, nil, content), block)

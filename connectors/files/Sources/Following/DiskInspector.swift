@@ -92,8 +92,6 @@ final class DiskInspector: FileInspector {
                 try reader.skipZeros()
                 (start, head) = (reader.position, try reader.read(count: ByteDigest.headLimit))
             }
-            // A partially written character is temporarily decoded as U+FFFD.
-            if reader.kind == .encoded, head.suffix(3).elementsEqual("\u{FFFD}".utf8) { head.removeLast(3) }
             var tail: ByteDigest?
             if reader.kind == .plain, !head.isEmpty {
                 tail = try Self.tail(of: reader, from: start, size: file.stamp.size)

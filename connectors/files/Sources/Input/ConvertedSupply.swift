@@ -10,7 +10,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
     private static var inputLimit: Int { 64 * 1_024 }
 
     private var origin: Origin
-    private let converter: any TextConverter
+    private let converter: TextConverter
     private let input: UnsafeMutableRawBufferPointer
 
     /// The range of `input` that has not been converted yet.
@@ -23,7 +23,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
     private var rest: [UInt8] = []
     private(set) var position: Int64 = 0
 
-    init(_ origin: consuming Origin, _ converter: any TextConverter) {
+    init(_ origin: consuming Origin, _ converter: TextConverter) {
         self.origin = origin
         self.converter = converter
         unsafe self.input = .allocate(byteCount: Self.inputLimit, alignment: 64)
@@ -73,7 +73,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
         while true {
             if !self.pending.isEmpty || self.isAtEnd {
                 let bytes = unsafe UnsafeRawBufferPointer(rebasing: self.input[self.pending])
-                let (consumed, produced) = unsafe self.converter.convert(bytes, into: space, isLast: self.isAtEnd)
+                let (consumed, produced) = try unsafe self.converter.convert(bytes, into: space, isLast: self.isAtEnd)
                 self.pending = self.pending.lowerBound + consumed..<self.pending.upperBound
                 if produced > 0 { return produced }
                 if self.isAtEnd, consumed == 0 { return 0 }

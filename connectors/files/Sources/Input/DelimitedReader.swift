@@ -8,13 +8,13 @@ internal import ConnectorKit
 /// after it.
 final class DelimitedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// The number of bytes that are read at a time after the end of the split.
-    private static var overhangBytes: Int { 16 << 10 }
+    private static var overhangBytes: Int { RecordDelimiter.headBytes }
     private static var byteOrderMark: [UInt8] { [0xEF, 0xBB, 0xBF] }
 
     private var supply: Supply
     private let split: Split
     private let end: Int64
-    private let delimiter: RecordDelimiter
+    private var delimiter: RecordDelimiter
     private let limit: Int
 
     /// The bytes that have not been delivered or that the search still needs, and their position in the input.
@@ -71,9 +71,23 @@ final class DelimitedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
             unsafe UnsafeMutableRawBufferPointer(start: block.base, count: count).copyMemory(from: records)
         }
         (block.count, block.position, block.delimiter) = (count, self.firstStart, self.delimiter)
+        try self.checkLineEndings(of: block)
         self.firstStart += Int64(count)
         self.discard(before: self.firstStart)
         return .block
+    }
+
+    /// Throws if a delimiter with other line endings joins the two records around it.
+    private func checkLineEndings(of block: SourceBlock) throws(ConnectorError) {
+        let isFirst = block.position <= Self.byteOrderMark.count
+        guard let text = unsafe self.delimiter.nearMiss(in: block.base, count: block.count, isFirst: isFirst) else {
+            return
+        }
+        let shown = text.unicodeScalars.map { $0.escaped(asASCII: false) }.joined()
+        let message =
+            "cannot read '\(self.split.resource)': it has \"\(shown)\", which would not end a record, because :delimiter "
+            + "has other line endings; write :delimiter \"\(shown)\", or convert the line endings if the file mixes them"
+        throw ConnectorError(.user, retry: .never, message)
     }
 
     func close() {
@@ -87,6 +101,7 @@ final class DelimitedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         let wanted = Int(min(Int64(most), max(self.end - self.supply.position, Int64(Self.overhangBytes))))
         let bytes = try self.supply.read(count: wanted)
         self.pending += bytes
+        if isFirst, self.split.start == 0 { self.delimiter = self.delimiter.adapted(to: bytes) }
         if isFirst, bytes.starts(with: Self.byteOrderMark) {
             self.searched = Int64(Self.byteOrderMark.count)
             if self.recordStart != nil { (self.firstStart, self.recordStart) = (self.searched, self.searched) }

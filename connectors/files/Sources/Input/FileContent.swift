@@ -48,7 +48,7 @@ enum FileContent {
         } else if let encoding {
             self = encoding.isPlain ? .plain : .encoded(encoding)
         } else {
-            self = TextEncoding(guessing: bytes).map { .encoded($0) } ?? .plain
+            self = ForeignFormat.hasStrayZeros(bytes) ? .foreign(.zeros) : .plain
         }
     }
 }

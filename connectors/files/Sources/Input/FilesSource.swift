@@ -28,6 +28,7 @@ public struct FilesSource: Source {
 
     /// The cluster on whose nodes the local patterns are matched.
     var nodes: (cluster: any FileCluster, selection: FileSelection)?
+    let shapes = RecordedShapes()
 
     public var summary: String {
         (self.patterns + (self.remote?.patterns.map(\.name) ?? [])).joined(separator: ", ")
@@ -82,9 +83,6 @@ public struct FilesSource: Source {
             try self.remote?.list(noting: note) { reason throws(ConnectorError) in
                 throw ConnectorError(.user, retry: .never, reason)
             } ?? []
-        if let remark = self.encodingRemark(on: found.files + Self.encodingSamples(of: objects), framing: framing) {
-            note(remark)
-        }
         var splits: [Split] = []
         let files = found.files + objects
         // A small file is always one split, so only the content of large files needs to be checked.
@@ -114,6 +112,7 @@ public struct FilesSource: Source {
         let shown = self.nodes?.selection.isPerNode == true ? split.resource : path
         var place = self.readsFolders ? FolderFields.place(of: path, shownAs: shown) : SplitPlace(file: shown)
         place.isRepeatable = !self.isPipe(split)
+        place.shape = self.shapes.shape(of: split.resource, in: self)
         return place
     }
 

@@ -6,6 +6,8 @@ enum ForeignFormat: CaseIterable {
     case tar, spreadsheet, openDocument, zip, sevenZip, rar
     case parquet, orc, avro, arrow, sequenceFile, hdf5, sqlite
     case pdf, oldOffice, compress, lzma, lzip, lzop, legacyLz4, zlib, snappy, image, program
+    /// Zero bytes among the text, which are an error only if the program specifies no encoding.
+    case zeros
 
     /// Detects a format from the first bytes of a file, or returns nil if the file may be text.
     init?(_ head: [UInt8], fileName: String) {
@@ -44,6 +46,15 @@ enum ForeignFormat: CaseIterable {
         case .image:
             return Self.has([0x89, 0x50, 0x4E, 0x47, 0x0D, 0x0A], in: head) || Self.has([0xFF, 0xD8, 0xFF], in: head)
         case .program: return Self.has([0x7F, 0x45, 0x4C, 0x46], in: head)
+        case .zeros: return false
+        }
+    }
+
+    /// Returns whether the first bytes have a run of zeros that cannot be a hole.
+    static func hasStrayZeros(_ head: [UInt8]) -> Bool {
+        head.split { $0 != 0 }.contains { run in
+            // A run at the end may continue, and a log that is being written may be preallocated.
+            run.endIndex < head.count && run.count < (run.startIndex == 0 ? ZeroHole.leadingMinimum : ZeroHole.minimum)
         }
     }
 
@@ -87,6 +98,7 @@ enum ForeignFormat: CaseIterable {
         case .snappy: "compressed with snappy"
         case .image: "an image"
         case .program: "an executable"
+        case .zeros: "binary data or UTF-16, because it has zero bytes"
         }
     }
 
@@ -119,6 +131,7 @@ enum ForeignFormat: CaseIterable {
             "unpack it with `python3 -c 'import sys, zlib; sys.stdout.buffer.write(zlib.decompress("
                 + "sys.stdin.buffer.read()))' < \(name) > unpacked`"
         case .snappy: "unpack it with `snzip -d \(name)`"
+        case .zeros: "set the option encoding to \"utf-16le\" or \"utf-16be\", or to \"utf-8\" to keep those bytes"
         case .image, .program: "specify text files, or read the whole file with :format 'bytes"
         }
     }

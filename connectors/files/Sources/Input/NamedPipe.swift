@@ -74,7 +74,8 @@ struct NamedPipeStream: StreamSource {
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
         try PipeReader.checkIsPlain(self.encoding, of: "'\(self.path)'")
-        return PipeReader(ends: self.ends, name: "'\(self.path)'") { () throws(ConnectorError) in
+        return PipeReader(ends: self.ends, name: "'\(self.path)'", encoding: self.encoding) {
+            () throws(ConnectorError) in
             try NamedPipe.open(self.path)
         }
     }

@@ -1,42 +1,73 @@
 internal import ConnectorKit
 
-/// A converter that replaces classic Mac line endings (lone carriage returns) with newlines.
-final class OldLineEnds: TextConverter {
-    static var outputBytesNeeded: Int { 1 }
+/// The detection of classic Mac line endings, which are lone carriage returns.
+enum OldLineEnds {
+    static let carriageReturn = UInt8(ascii: "\r")
+    static let newline = UInt8(ascii: "\n")
 
-    private static let carriageReturn = UInt8(ascii: "\r")
-    private static let newline = UInt8(ascii: "\n")
+    /// The number of leading bytes that decide.
+    static let sampleBytes = 64 << 10
 
-    /// The number of leading bytes that are searched for a newline when detecting classic Mac line endings.
-    private static let sampleBytes = 64 << 10
-
-    func convert(
-        _ input: UnsafeRawBufferPointer,
-        into output: UnsafeMutableRawBufferPointer,
-        isLast: Bool
-    ) -> (consumed: Int, produced: Int) {
-        let count = min(input.count, output.count)
-        for index in 0..<count {
-            let byte = unsafe input[index]
-            unsafe output[index] = byte == Self.carriageReturn ? Self.newline : byte
-        }
-        return (count, count)
+    /// Returns whether the text that starts with these bytes has such line endings.
+    static func end(linesOf head: [UInt8]) -> Bool {
+        !head.contains(self.newline) && head.contains(self.carriageReturn)
     }
 
-    /// Returns whether a text file has classic Mac line endings.
-    ///
-    /// Such a file has a carriage return near its start and no newline in its first `sampleBytes` bytes.
     static func end(linesOf file: borrowing OpenFile) throws(SystemFailure) -> Bool {
         // Most files are ruled out within a few bytes.
-        guard try self.seem(toEnd: file, within: FileContent.headLength) else { return false }
-        return try self.seem(toEnd: file, within: self.sampleBytes)
+        let head = try file.head(count: FileContent.headLength)
+        guard head.count == FileContent.headLength, !head.contains(self.newline) else { return self.end(linesOf: head) }
+        return self.end(linesOf: try file.head(count: self.sampleBytes))
+    }
+}
+
+/// A reader that replaces carriage returns with newlines if its input has classic Mac line endings.
+struct LineEndSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
+    private var origin: Origin
+
+    /// The bytes that were examined and have not been delivered.
+    private var head: ArraySlice<UInt8>
+    private let replaces: Bool
+
+    /// Reads the first bytes of an input that is at its start.
+    init(_ origin: consuming Origin) throws(ConnectorError) {
+        var origin = origin
+        var head = try origin.read(count: FileContent.headLength)
+        if head.count == FileContent.headLength, !head.contains(OldLineEnds.newline) {
+            head += try origin.read(count: OldLineEnds.sampleBytes - head.count)
+        }
+        self.replaces = OldLineEnds.end(linesOf: head)
+        self.head = head[...]
+        self.origin = origin
     }
 
-    private static func seem(toEnd file: borrowing OpenFile, within limit: Int) throws(SystemFailure) -> Bool {
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: limit, alignment: 16)
+    var position: Int64 { self.origin.position - Int64(self.head.count) }
+
+    mutating func takeConsumed() -> Int64 { self.origin.takeConsumed() }
+
+    func verifyUnchanged() throws(ConnectorError) { try self.origin.verifyUnchanged() }
+
+    mutating func read(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
+        var count = min(self.head.count, buffer.count)
+        unsafe buffer.copyBytes(from: self.head.prefix(count))
+        self.head = self.head.dropFirst(count)
+        if count < buffer.count {
+            count += try unsafe self.origin.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[count...]))
+        }
+        guard self.replaces else { return count }
+        for index in 0..<count where unsafe buffer[index] == OldLineEnds.carriageReturn {
+            unsafe buffer[index] = OldLineEnds.newline
+        }
+        return count
+    }
+}
+
+extension OpenFile {
+    /// Returns at most `count` bytes from the start of the file.
+    func head(count: Int) throws(SystemFailure) -> [UInt8] {
+        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 16)
         defer { unsafe memory.deallocate() }
-        let count = try unsafe file.read(at: 0, into: memory)
-        let bytes = unsafe UnsafeRawBufferPointer(rebasing: memory[0..<count])
-        return unsafe bytes.contains(self.carriageReturn) && !bytes.contains(self.newline)
+        let filled = try unsafe self.read(at: 0, into: memory)
+        return unsafe Array(memory[0..<filled])
     }
 }

@@ -9,15 +9,13 @@ final class PipeReader: StreamReader {
 
     private let cutter: RecordCutter
     private let name: String
+    private let encoding: TextEncoding?
     private let opening: Opening
     private var pipe: Int32?
     private var end: Int64 = 0
     private var isAtStart = true
     private var isSilent = false
     private var isPaused = false
-
-    /// A warning about invalid bytes in the input.
-    private(set) var warning: String?
 
     /// The poll timeout.
     ///
@@ -27,8 +25,10 @@ final class PipeReader: StreamReader {
     /// Creates a reader.
     ///
     /// `opening` returns the descriptor, which the reader then owns and closes.
-    init(ends: RecordEnds, name: String = StandardInput.name, opening: @escaping Opening) {
+    init(ends: RecordEnds, name: String = StandardInput.name, encoding: TextEncoding? = nil, opening: @escaping Opening)
+    {
         self.name = name
+        self.encoding = encoding
         self.cutter = RecordCutter(ends)
         self.opening = opening
     }
@@ -76,9 +76,6 @@ final class PipeReader: StreamReader {
                 self.isAtStart = false
                 try unsafe self.checkIsText(UnsafeRawBufferPointer(rebasing: space[0..<count]))
             }
-            if self.warning == nil, count > 0 {
-                unsafe self.checkEncoding(UnsafeRawBufferPointer(rebasing: space[0..<count]))
-            }
             self.cutter.add(count)
             try self.cutter.checkIsLineDelimited(self.name)
             self.cutter.cut(into: block, split: 0, isAtEnd: false, isLast: count == 0)
@@ -90,17 +87,6 @@ final class PipeReader: StreamReader {
         self.end = block[block.count - 1].position + 1
     }
 
-    /// Records a warning if the bytes are not valid UTF-8.
-    ///
-    /// Files are checked in the same way before they are read.
-    private func checkEncoding(_ bytes: UnsafeRawBufferPointer) {
-        guard let index = unsafe EncodingSample.firstInvalid(in: bytes, isCutBefore: true) else { return }
-        let digits = String(unsafe bytes[index], radix: 16, uppercase: true)
-        self.warning =
-            "\(self.name) is not valid UTF-8 (byte \(digits)), so non-ASCII characters will be garbled; convert it in "
-            + "the pipeline, as in `… | iconv -f windows-1252 -t utf-8 | weir run job.fl`"
-    }
-
     private static func isReadable(_ pipe: Int32) -> Bool {
         var request = pollfd(fd: pipe, events: Int16(POLLIN), revents: 0)
         return unsafe Glibc.poll(&request, 1, Self.waitMilliseconds) > 0
@@ -109,7 +95,7 @@ final class PipeReader: StreamReader {
     /// Throws if the input is not plain text, with advice on converting it in the pipeline.
     private func checkIsText(_ head: UnsafeRawBufferPointer) throws(ConnectorError) {
         let advice: String
-        switch unsafe FileContent(head: head, fileName: "", encoding: nil) {
+        switch unsafe FileContent(head: head, fileName: "", encoding: self.encoding) {
         case .plain: return
         case .foreign(let format): throw format.error(self.name, in: nil)
         case .compressed(let format):

@@ -10,6 +10,9 @@ struct SplitOpening {
     let encoding: TextEncoding?
     var delimiter: RecordDelimiter?
 
+    /// Whether the file is followed, and may end within a character.
+    var mayGrow = false
+
     private var path: String { self.split.resource }
 
     /// Whether each whole file is one record, which is delivered unchanged.
@@ -35,8 +38,7 @@ struct SplitOpening {
             throw ConnectorError.changed(self.path, "shrank below its listed size of \(listed) bytes")
         }
         if hasOldLineEnds, !isUnsized {
-            let supply = PlainSupply(file, status: status, start: 0, end: status.size)
-            return try self.reader(ConvertedSupply(supply, OldLineEnds()))
+            return try self.reader(PlainSupply(file, status: status, start: 0, end: status.size))
         }
         return try self.makeReader(file, isUnsized ? nil : status, content)
     }
@@ -77,7 +79,7 @@ struct SplitOpening {
         case .compressed(let format):
             return try self.compressedReader(CompressedSupply(file, status: status, format: format), format)
         case .encoded(let encoding) where !self.isOfBytes || self.encoding != nil:
-            let converter = try encoding.makeConverter(for: self.path)
+            let converter = try TextConverter(encoding, for: self.path, mayGrow: self.mayGrow)
             guard let status else { return try self.reader(ConvertedSupply(UnsizedSupply(file), converter)) }
             let supply = PlainSupply(file, status: status, start: 0, end: status.size)
             return try self.reader(ConvertedSupply(supply, converter))
@@ -98,6 +100,13 @@ struct SplitOpening {
         if let delimiter, case .whole(let limit) = self.framing {
             return DelimitedReader(supply, of: self.split, end: .max, delimiter: delimiter, limit: limit)
         }
+        guard self.isOfLines else { return try self.framedReader(supply) }
+        return try self.framedReader(LineEndSupply(supply))
+    }
+
+    private func framedReader<Supply: ByteSupply & ~Copyable>(
+        _ supply: consuming Supply
+    ) throws(ConnectorError) -> any SourceReader {
         var supply = supply
         try supply.skip(to: self.split.start - Int64(ZeroHole.minimum), of: self.path)
         let zeros = try supply.countZeros(before: self.split.start)
@@ -120,7 +129,8 @@ struct SplitOpening {
         switch content {
         case .foreign(let foreign): throw foreign.error(self.path, in: format.rawValue)
         case .encoded(let encoding):
-            return try self.reader(ConvertedSupply(supply, encoding.makeConverter(for: self.path)))
+            let converter = try TextConverter(encoding, for: self.path, mayGrow: self.mayGrow)
+            return try self.reader(ConvertedSupply(supply, converter))
         case .compressed(let inner):
             let message =
                 "cannot read '\(self.path)' as text: it is compressed twice (\(inner.rawValue) within "
@@ -136,6 +146,12 @@ struct SplitOpening {
     ) throws(ConnectorError) -> any SourceReader {
         let (start, end) = (self.split.start, self.split.end ?? status.size)
         if end - start > 1 << 20 { file.adviseSequential(from: start, count: end - start) }
+        var delimiter = self.delimiter
+        if start > 0, let given = delimiter {
+            do { delimiter = given.adapted(to: try file.head(count: RecordDelimiter.headBytes)) } catch {
+                throw error.error("read '\(self.path)'")
+            }
+        }
         var supply = PlainSupply(file, status: status, start: start, end: end)
         if let delimiter, case .whole(let limit) = self.framing {
             // The reader must see every delimiter that overlaps one which ends at the start of the split.

@@ -34,7 +34,7 @@ struct StandardInputSource: StreamSource {
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
         try PipeReader.checkIsPlain(self.encoding, of: StandardInput.name)
-        return PipeReader(ends: self.ends) { () throws(ConnectorError) in
+        return PipeReader(ends: self.ends, encoding: self.encoding) { () throws(ConnectorError) in
             try StandardInput.take(for: Self.taker)
             return try StandardInput.open()
         }

@@ -57,8 +57,8 @@ enum TextEncoding: Hashable, Sendable {
         "latin1": "ISO-8859-1", "latin2": "ISO-8859-2", "latin9": "ISO-8859-15", "ansi": "CP1252",
         "macroman": "MACINTOSH",
         "macintosh": "MACINTOSH", "koi8r": "KOI8-R", "koi8u": "KOI8-U", "shiftjis": "CP932", "sjis": "CP932",
-        "windows31j": "CP932", "eucjp": "EUC-JP", "iso2022jp": "ISO-2022-JP", "gb18030": "GB18030", "gbk": "GB18030",
-        "gb2312": "GB18030", "euccn": "GB18030", "big5": "BIG5-HKSCS", "big5hkscs": "BIG5-HKSCS", "euctw": "EUC-TW",
+        "windows31j": "CP932", "eucjp": "EUC-JP-MS", "iso2022jp": "ISO-2022-JP", "gb18030": "GB18030", "gbk": "GBK",
+        "gb2312": "GB18030", "euccn": "GB18030", "big5": "CP950", "big5hkscs": "BIG5-HKSCS", "euctw": "EUC-TW",
         "euckr": "CP949", "uhc": "CP949", "johab": "JOHAB", "tis620": "TIS-620", "viscii": "VISCII",
     ]
 
@@ -92,28 +92,6 @@ enum TextEncoding: Hashable, Sendable {
         case (0xFE, 0xFF): self = .utf16(isBigEndian: true)
         case (0, 0) where bytes == [0, 0, 0xFE, 0xFF]: self = .utf32(isBigEndian: true)
         default: return nil
-        }
-    }
-
-    /// The minimum number of bytes needed to detect UTF-16 from the pattern of zero bytes.
-    private static let guessLength = 16
-
-    /// Detects UTF-16 without a byte order mark.
-    ///
-    /// In Latin-script text, every second byte is zero and the other bytes never are.
-    init?(guessing head: [UInt8]) {
-        guard head.count >= Self.guessLength else { return nil }
-        var zeros = (even: 0, odd: 0)
-        for index in head.indices where head[index] == 0 {
-            if index & 1 == 0 { zeros.even += 1 } else { zeros.odd += 1 }
-        }
-        let most = head.count * 3 / 8
-        if zeros.odd > most, zeros.even == 0 {
-            self = .utf16(isBigEndian: false)
-        } else if zeros.even > most, zeros.odd == 0 {
-            self = .utf16(isBigEndian: true)
-        } else {
-            return nil
         }
     }
 }

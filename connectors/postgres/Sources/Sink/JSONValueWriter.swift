@@ -1,4 +1,5 @@
 internal import Columns
+internal import TableKit
 
 /// The conversion of JSON values to the text that the server expects for each column.
 ///
@@ -12,9 +13,6 @@ struct JSONValueWriter {
     private var array = TextWriter()
     private var binary = TextWriter()
 
-    /// Whether a float was null, which in JSON also stands for NaN and the infinities.
-    var hasNullFloat = false
-
     /// The first day of the year 10000, after which a number of milliseconds is probably one of microseconds.
     private static let dayLimit: Int64 = 2_932_897
 
@@ -27,10 +25,7 @@ struct JSONValueWriter {
 
     /// Appends a valid and padded JSON value as a value of COPY.
     mutating func write(_ value: Bytes, of column: Int, to output: inout TextWriter) throws(PostgresError) {
-        guard value[0] != UInt8(ascii: "n") else {
-            if self.types[column] == .double { self.hasNullFloat = true }
-            return output.append("\\N")
-        }
+        guard value[0] != UInt8(ascii: "n") else { return output.append("\\N") }
         var text: Bytes?
         if self.columns[column].type.dimensions == 0 {
             text = self.text(of: value, as: self.types[column])
@@ -61,7 +56,6 @@ struct JSONValueWriter {
         while let element = elements.next() {
             if self.array.count > start { self.array.append(",") }
             if element[0] == UInt8(ascii: "n") {
-                if type == .double { self.hasNullFloat = true }
                 self.array.append("NULL")
             } else if element[0] == UInt8(ascii: "["), type != .json {
                 guard self.append(array: element, of: type) else { return false }
@@ -90,7 +84,7 @@ struct JSONValueWriter {
         case (.decimal, _), (.double, _): return value
         case (.integer, _), (.bigint, _): return JSONLeaf.exact(value, as: .bigint)
         case (.date, _), (.time, _), (.timestamp, _), (.timestamptz, _), (.interval, _):
-            return JSONLeaf.exact(value, as: .bigint).flatMap { self.time($0, as: type) }
+            return self.microseconds(value).flatMap { self.time($0, as: type) }
         default: return nil
         }
     }
@@ -100,19 +94,24 @@ struct JSONValueWriter {
         self.binary.append(unescaping: string)
         let bytes = self.binary.bytes
         if bytes.count >= 2, bytes[0..<2].equals(Bytes("\\x")) { return bytes }
-        // The replacement character shows that bytes were lost on the way through JSON.
-        for index in 0..<max(bytes.count - 2, 0) where bytes.word(at: index) & 0xFF_FFFF == 0xBD_BFEF { return nil }
         self.scalar.append("\\x")
         self.scalar.append(hex: bytes)
         return self.scalar.bytes
     }
 
-    private mutating func time(_ number: Bytes, as type: SQLType) -> Bytes? {
+    private func microseconds(_ value: Bytes) -> Int64? {
+        guard let number = JSONLeaf.exact(value, as: .bigint) else {
+            return self.timeUnitMicroseconds == 1 ? nil : Double(value.string).flatMap(RecordTime.microseconds)
+        }
         var cursor = TextCursor(number)
         let unit = cursor.takeSign() ? -self.timeUnitMicroseconds : self.timeUnitMicroseconds
         guard let count = cursor.takeNumber(limit: 18), cursor.isAtEnd,
             case (let microseconds, false) = count.multipliedReportingOverflow(by: unit)
         else { return nil }
+        return microseconds
+    }
+
+    private mutating func time(_ microseconds: Int64, as type: SQLType) -> Bytes? {
         var (days, time) = microseconds.quotientAndRemainder(dividingBy: Interval.dayMicroseconds)
         if time < 0 { (days, time) = (days - 1, time + Interval.dayMicroseconds) }
         if type == .time || type == .interval {

@@ -9,9 +9,6 @@ final class RecordLineEncoder {
     private var mapper: RecordMapper
     private let summary: String
 
-    /// The function that is called after each block once NULL has been written as a float.
-    var onNullFloat: () -> Void = {}
-
     /// The function that reads the table's definition again if a field has no column.
     var currentTable: () throws(PostgresError) -> TargetTable? = { nil }
 
@@ -38,7 +35,6 @@ final class RecordLineEncoder {
             guard !self.input.isTooLong else { throw PostgresError("a record is larger than 1 GiB") }
             let end = try self.mapper.convert(lines: self.input.bytes, self.currentTable)
             self.input.removeFirst(end)
-            if self.mapper.values.hasNullFloat { self.onNullFloat() }
         } catch {
             throw error.connectorError("write to \(self.summary)")
         }
@@ -91,7 +87,7 @@ private struct RecordMapper {
 
     /// The positions of the columns, with the key first.
     private let order: [Int]
-    private(set) var values: JSONValueWriter
+    private var values: JSONValueWriter
 
     /// The JSON text of each column in the current record.
     private var row: [Bytes?]
@@ -147,9 +143,9 @@ private struct RecordMapper {
     /// Continues with a table's new columns, or returns false if it has none or has another key.
     private mutating func adopt(_ table: TargetTable) -> Bool {
         guard table.columns != self.table.columns, table.keyNames == self.table.keyNames else { return false }
-        let (lines, hasNullFloat) = (self.lines, self.values.hasNullFloat)
+        let lines = self.lines
         self = RecordMapper(table, self.call, skipsErrors: false)
-        (self.lines, self.values.hasNullFloat) = (lines, hasNullFloat)
+        self.lines = lines
         return true
     }
 
@@ -228,10 +224,7 @@ private struct RecordMapper {
         }
         let isKeyCovered = self.placeKey(Members(change["key"]))
         _ = self.placeKey(Members(change["before"]))
-        let (source, hadNullFloat) = (change["table"], self.values.hasNullFloat)
-        // The changes of a table have strings for NaN and the infinities, so their nulls are real.
-        defer { if source != nil { self.values.hasNullFloat = hadNullFloat } }
-        if let source {
+        if let source = change["table"] {
             let isNew = !isDeletion && !operation.isString("update")
             guard isKeyCovered, isNew || self.table.schema.primaryKey.allSatisfy({ self.row[$0] != nil }) else {
                 throw self.otherKey(than: source)

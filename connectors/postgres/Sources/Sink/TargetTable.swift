@@ -156,7 +156,6 @@ final class SinkTarget: Sendable {
     /// The schema of the written rows, or nil if the job writes the records of FluentAI.
     let schema: RowSchema?
     private let checked = Mutex<TargetTable?>(nil)
-    private let hasWarned = Atomic(false)
 
     init(_ address: TableAddress, schema: RowSchema?) {
         self.address = address
@@ -211,13 +210,6 @@ final class SinkTarget: Sendable {
                 skipsErrors: self.address.skipsErrors
             )
             encoder.currentTable = { () throws(PostgresError) in try self.currentTable() }
-            encoder.onNullFloat = {
-                guard !self.hasWarned.exchange(true, ordering: .relaxed) else { return }
-                Outage.warn(
-                    "a float column of \(self.address) receives NULL, which may stand for NaN or an infinity; "
-                        + "to keep such values, write them as strings or use SQL"
-                )
-            }
             return encoder
         } catch {
             throw self.error(error)

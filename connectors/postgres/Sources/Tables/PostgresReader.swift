@@ -110,11 +110,7 @@ final class PostgresReader: TableReader {
             // Rounding could make two keys equal.
             let key = self.table.description.schema.primaryKey
             let losses = key.contains(index) ? nil : self.table.losses
-            let values = try column.values(rows.map(text.gathered) ?? text, as: field.type, losses: losses)
-            if key.contains(index), key.allSatisfy(self.request.columns.contains) {
-                try self.checkPrecision(ofKey: values, field)
-            }
-            return values
+            return try column.values(rows.map(text.gathered) ?? text, as: field.type, losses: losses)
         } catch {
             var help = error.help
             if self.table.losses.isForRecords, error.code == "invalid-cast" {
@@ -122,19 +118,6 @@ final class PostgresReader: TableReader {
             }
             throw QueryError(error.code, "cannot read \(self.table.summary): \(error.message)", help: help)
         }
-    }
-
-    private func checkPrecision(ofKey values: Column, _ field: Field) throws(QueryError) {
-        guard self.table.losses.isForRecords, self.table.address.call.text("times") == nil,
-            [.time, .timestamp, .timestamptz].contains(field.type)
-        else { return }
-        let times = values.int64s
-        guard (0..<values.count).contains(where: { times[$0] % 1_000 != 0 }) else { return }
-        throw QueryError(
-            "invalid-value",
-            "the key column \(Quoted.name(field.name)) has microseconds, so different keys could become equal",
-            help: "set :times 'text or 'micros to keep them, or 'millis to discard them"
-        )
     }
 
     func location(ofRow row: Int) -> String? { nil }

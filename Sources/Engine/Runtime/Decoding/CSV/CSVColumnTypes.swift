@@ -39,7 +39,7 @@ struct CSVColumnTypes {
 
     /// Returns the typed value of a cell.
     ///
-    /// An empty cell is nil unless its column is text.
+    /// A blank cell is nil unless its column is text.
     @inline(__always)
     func value(_ text: Value, column: Int) throws(CSVError) -> Value {
         guard column < self.types.count, self.types[column] != .string else { return text }
@@ -123,6 +123,8 @@ struct CSVColumnTypes {
                     + "separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal separator"
                 warnings.report(text, about: "decimal \(name)")
             } else if self.isInferred, let doubt = column.doubt {
+                // Codes with leading zeros are text, so that result is right.
+                if case .outliers(_, .prefix, _, _, _) = doubt { continue }
                 let text =
                     "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index, schema))"
                 warnings.report(text, about: "type \(name)")
@@ -151,10 +153,7 @@ struct CSVColumnTypes {
             case .nothing:
                 return "\(first) is not a number; \(share); set \(asNumbers) and :on-error 'skip to read numbers and "
                     + "skip the other records, or \(asText) to read text"
-            case .prefix:
-                return "\(first) has a leading zero or plus sign; \(share); set \(asText) to read text, or "
-                    + "\(asNumbers) to read numbers"
-            case .digits:
+            case .digits, .prefix:
                 return "\(first) has too many digits to be represented exactly; \(share); set \(asText) to read text, "
                     + "or \(self.suggestion(column, as: .float)) to round it"
             }

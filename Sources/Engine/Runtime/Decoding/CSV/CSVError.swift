@@ -29,6 +29,11 @@ package enum CSVError: Error, Hashable, Sendable {
     case cell(String, column: String, type: CSVCellType, isInferred: Bool, advice: String)
     /// Types cannot be inferred for messages, because they arrive one at a time.
     case inferredMessage
+    /// A cell, or else the header, is not UTF-8.
+    case invalidText(column: String?)
+    case tooManyColumns
+    /// A later line has the names of the header in another order.
+    case reorderedHeader(offset: Int64)
     case outOfMemory
 }
 
@@ -63,6 +68,14 @@ extension CSVError: CustomStringConvertible {
         case .inferredMessage:
             "cannot infer column types for messages, because they arrive one at a time; declare the types, as in "
                 + ":types {:price 'float}, or :types {:column2 'float} if there is no header"
+        case .invalidText(let column):
+            "\(column.map { "the column '\($0)'" } ?? "the header") is not valid UTF-8; specify the encoding of the "
+                + "file, as in :encoding \"windows-1252\""
+        case .tooManyColumns:
+            "the header has more than \(TableEvidence.columnLimit) columns; check that the file is CSV"
+        case .reorderedHeader(let offset):
+            "the record at byte \(offset) consists of the column names in another order; read concatenated files "
+                + "separately, because the first header names the columns of all records"
         case .outOfMemory: "the values of the record exceed the memory limit; make the record smaller"
         }
     }

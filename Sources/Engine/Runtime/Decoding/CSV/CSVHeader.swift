@@ -23,8 +23,8 @@ package struct CSVHeader {
 
     init() {}
 
-    init(_ record: CSVRecord, of fields: borrowing CSVFieldList) {
-        self.names = Self.distinct(Self.written(record, fields))
+    init(_ record: CSVRecord, of fields: borrowing CSVFieldList, _ syntax: CSVSyntax) {
+        self.names = Self.distinct(Self.written(record, fields, syntax))
     }
 
     /// Makes the column names unique.
@@ -33,14 +33,16 @@ package struct CSVHeader {
     package static func distinct(_ written: [String]) -> [String] {
         let reserved = Set(written)
         var taken: Set<String> = []
+        var numbers: [String: Int] = [:]
         return written.enumerated().map { index, text in
             let base = text.isEmpty ? Self.positionalName(index) : text
             var name = base
-            var number = 1
+            var number = numbers[base] ?? 1
             while taken.contains(name) || name != text && reserved.contains(name) {
                 number += 1
                 name = "\(base)_\(number)"
             }
+            numbers[base] = number
             taken.insert(name)
             return name
         }
@@ -64,12 +66,26 @@ package struct CSVHeader {
         if end == nil { scanner.finish(at: line.count, into: &fields) }
         let record = CSVRecord(bytes: line.withoutLineEnd(syntax.lineEnd), escape: syntax.escape)
         fields.endLast(at: record.bytes.count)
-        return Set(Self.written(record, fields))
+        return Set(Self.written(record, fields, syntax))
     }
 
-    private static func written(_ record: CSVRecord, _ fields: borrowing CSVFieldList) -> [String] {
+    /// Returns the fields of a line as names.
+    package static func written(_ record: CSVRecord, _ fields: borrowing CSVFieldList, _ syntax: CSVSyntax) -> [String]
+    {
         var names: [String] = []
-        for index in 0..<fields.count { names.append(Self.trimmed(record.text(of: fields[index]))) }
+        for index in 0..<fields.count {
+            var field = fields[index]
+            let text = record.bytes.slice(Int(field.start), Int(field.end))
+            if syntax.escapesFormulas, SpreadsheetFormula.isEscaped(text) {
+                field = CSVField(
+                    start: field.start + 1,
+                    end: field.end,
+                    isEscaped: field.isEscaped,
+                    isQuoted: field.isQuoted
+                )
+            }
+            names.append(Self.trimmed(record.text(of: field)))
+        }
         return names
     }
 

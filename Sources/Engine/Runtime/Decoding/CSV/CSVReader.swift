@@ -1,3 +1,4 @@
+internal import CKernels
 package import JobPlan
 
 /// A CSV reader for blocks that may be split at any byte.
@@ -117,6 +118,9 @@ package struct CSVReader: ~Copyable {
         self.block = block
         self.index = 0
         self.scan.beginBlock()
+        // A record may have started in an earlier block.
+        let isSuspect = self.table.checksText && self.carry.count > 0
+        self.table.checksText = unsafe isSuspect || weir_is_utf8(block.start, block.count) == 0
         guard !self.isBegun else {
             self.releaseCarry()
             return self.total.examine(block, after: self.carry.bytes, isFirst: false, self.layout.syntax)
@@ -280,8 +284,8 @@ package struct CSVReader: ~Copyable {
         if self.record.count == 0 || self.scanner.isComment { return .exhausted }
         if self.dialect.hasHeader, self.fields.count > 1, self.record.count < self.fields.count { return .exhausted }
         let match = self.header.match(self.record, self.layout.syntax)
-        if match != .other { self.context.report(match, at: self.recordOffset) }
         if match == .repeated { return .exhausted }
+        guard match == .other else { throw .reorderedHeader(offset: self.recordOffset) }
         let found = CSVRecord(bytes: self.record, escape: self.layout.syntax.escape)
         if let fault = self.scanner.fault {
             let error = self.error(of: fault)

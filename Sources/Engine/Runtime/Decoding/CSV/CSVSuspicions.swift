@@ -163,16 +163,6 @@ package struct CSVContext {
         }
     }
 
-    func report(_ match: RepeatedHeader.Match, at offset: Int64) {
-        self.warnings?.report(match == .repeated ? .repeatedHeader : .reorderedHeader) {
-            let place = "at byte \(offset) of '\(self.resource)'"
-            return match == .repeated
-                ? "the header is repeated \(place), as in concatenated files; such lines are skipped"
-                : "the record \(place) consists of the column names; if it is the header of another file, read the "
-                    + "files separately, because the first header names the columns of all records"
-        }
-    }
-
     func reportTotal(_ line: String) {
         let text =
             "the last line of '\(self.resource)', '\(line)', looks like a total and is read as a record; remove it from "

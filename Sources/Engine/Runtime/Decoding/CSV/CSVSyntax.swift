@@ -22,6 +22,9 @@ package struct CSVSyntax: Hashable, Sendable {
     /// This is useful for tab-separated and pipe-separated files, which often do not use quoting.
     package var distrustsQuotes = false
 
+    /// Whether the apostrophe before a spreadsheet formula is removed.
+    var escapesFormulas = false
+
     package init() {}
 
     /// Creates the syntax from the program's options, using defaults for any that are omitted.
@@ -29,6 +32,7 @@ package struct CSVSyntax: Hashable, Sendable {
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
         self.comment = dialect.comment ?? 0
         self.hasQuotes = dialect.quotes != false
+        self.escapesFormulas = dialect.escapesFormulas
         if let escape = dialect.escape, escape != CSVDialect.quote { self.escape = escape }
     }
 }

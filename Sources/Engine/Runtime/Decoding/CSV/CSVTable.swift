@@ -35,6 +35,9 @@ struct CSVTable: ~Copyable {
     /// The expected number of fields in a record, or -1 if it is not yet known.
     private(set) var fieldCount = -1
 
+    /// Whether each cell that is read must be validated, because its block may not be UTF-8.
+    var checksText = false
+
     init(_ dialect: CSVDialect, _ wanted: [CSVColumn]?, placeNames: [String]) {
         self.dialect = dialect
         self.wanted = wanted
@@ -97,13 +100,15 @@ struct CSVTable: ~Copyable {
         offset: Int64,
         _ context: CSVContext
     ) throws(CSVError) {
+        guard fields.count <= TableEvidence.columnLimit else { throw .tooManyColumns }
+        guard record.bytes.isUTF8 else { throw .invalidText(column: nil) }
         for index in 0..<fields.count where !fields[index].isQuoted {
             let name = Int(fields[index].start)..<Int(fields[index].end)
             for place in name where record.bytes[place] == UInt8(ascii: "\r") {
                 throw .bareCarriageReturn(offset: offset + Int64(place))
             }
         }
-        let header = CSVHeader(record, of: fields)
+        let header = CSVHeader(record, of: fields, self.layout.syntax)
         for name in self.requiredNames where header.column(of: name) == nil {
             throw header.missing(name, separator: self.layout.syntax.separator)
         }
@@ -190,8 +195,20 @@ struct CSVTable: ~Copyable {
     ) throws(CSVError) -> Value {
         var text = try record.value(of: fields[index], in: &arena)
         if self.layout.hasSpacedSeparators, index > 0, !fields[index].isQuoted { text = text.withoutLeadingSpaces }
+        if self.checksText { try self.check(text.text, column: index) }
+        if self.layout.syntax.escapesFormulas, SpreadsheetFormula.isEscaped(text.text) {
+            text = Value(.string, text: text.text.slice(1, text.count))
+        }
         guard self.hasTypes else { return text }
+        if text.count == 0, !fields[index].isQuoted { return .nil }
         return try self.types.value(text, column: index)
+    }
+
+    @inline(never)
+    private func check(_ cell: Bytes, column: Int) throws(CSVError) {
+        guard !cell.isUTF8 else { return }
+        let names = self.header.names
+        throw .invalidText(column: column < names.count ? names[column] : CSVHeader.positionalName(column))
     }
 }
 

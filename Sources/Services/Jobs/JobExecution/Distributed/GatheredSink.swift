@@ -99,7 +99,14 @@ final class GatheredSink: ForwardingSink {
     }
 
     private static func part(_ written: SinkPart, of sent: SinkPart) -> SinkPart {
-        SinkPart(partition: sent.partition, attempt: written.attempt, bytes: written.bytes, token: written.token)
+        var part = SinkPart(
+            partition: sent.partition,
+            attempt: written.attempt,
+            bytes: written.bytes,
+            token: written.token
+        )
+        part.shape = sent.shape
+        return part
     }
 
     // SAFETY: the caller that has removed a part from the table holds the only reference to it.

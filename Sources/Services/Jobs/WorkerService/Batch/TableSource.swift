@@ -60,7 +60,7 @@ private struct RecordTable: Sendable {
 
     private var framing: Framing {
         switch self.definition.format {
-        case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
+        case .text, .json, .typed: .lines(lengthLimit: Self.lineBytesLimit)
         case .csv, .bytes, .stored: .stream
         }
     }

@@ -15,8 +15,9 @@ package struct MessageSections {
         static let warning = Self(name: "warning")
         static let frontier = Self(name: "frontier")
         static let profile = Self(name: "profile")
+        static let shape = Self(name: "shape")
         static let notices = Self(name: "notices", isRequired: true)
-        static let known: Set<Self> = [.failure, .retry, .warning, .frontier, .profile, .notices]
+        static let known: Set<Self> = [.failure, .retry, .warning, .frontier, .profile, .shape, .notices]
     }
 
     /// The first byte of a message with sections, which is not the tag of any message.

@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import JobsCore
@@ -17,6 +18,8 @@ extension WorkerMessage {
             (body, fields) = (.note(""), [.profile: pairs.flatMap { [$0, $1] }])
         case .stream(.snapshot(let snapshot)) where snapshot.frontier != InputFrontier():
             fields = [.frontier: [snapshot.frontier.unreadTime, snapshot.frontier.age].map { String($0) }]
+        case .output(_, let result) where result.parts.contains(where: { !$0.shape.isEmpty }):
+            fields = [.shape: [TextShape(of: result.parts).text]]
         default:
             guard let failure else { return [self.bytes] }
             fields = [.failure: [failure.fault.rawValue, String(failure.isOutage)]]
@@ -36,6 +39,10 @@ extension WorkerMessage {
             }
             snapshot.frontier = InputFrontier(unreadTime: time, age: age)
             self = .stream(.snapshot(snapshot))
+        } else if case .output(let attempt, var result) = self, let text = sections[.shape]?.first {
+            let shape = TextShape(text: text)
+            for index in result.parts.indices { result.parts[index].shape = shape }
+            self = .output(attempt, result)
         } else if case .note = self, let fields = sections[.profile] {
             var loads: FunctionProfile.Loads = [:]
             for index in stride(from: 1, to: min(fields.count, 2 * FunctionProfile.siteLimit), by: 2) {

@@ -125,8 +125,7 @@ struct RecordOutput: Sendable {
             try ValueCodec.encode(value, into: &buffer)
             buffer.replace(at: 0, littleEndian: UInt32(truncatingIfNeeded: buffer.count - 4))
         case .python:
-            var json = ValueJSON()
-            json.isForPython = true
+            var json = ValueJSON(.python)
             try json.append(value, to: &buffer)
         case .fieldNames: try RecordPadding.appendNames(of: value, to: &buffer)
         default: try ValueCodec.encode(value, into: &buffer)

@@ -59,7 +59,7 @@ final class RecordTable: Table {
 
     fileprivate var framing: Framing {
         switch self.function.decode.format {
-        case .text, .json: Self.lines
+        case .text, .json, .typed: Self.lines
         case .csv: .stream
         case .bytes, .stored: .whole(lengthLimit: self.code.limits.memoryBytes)
         }

@@ -1,6 +1,7 @@
 internal import Columns
 internal import Engine
 internal import FluentSyntax
+internal import TableKit
 
 extension Engine.Bytes {
     init(_ bytes: Columns.Bytes) {
@@ -101,6 +102,10 @@ extension RowBuilder {
         case (.date, .integer), (.time, .integer), (.timestamp, .integer), (.timestamptz, .integer),
             (.interval, .integer):
             return self.append(milliseconds: value.integer, as: type)
+        case (.date, .float), (.time, .float), (.timestamp, .float), (.timestamptz, .float):
+            guard let time = RecordTime.microseconds(of: value.float) else { return false }
+            let whole = Int64(value.float.rounded(.down))
+            return self.append(milliseconds: whole, plus: time - whole * 1_000, as: type)
         case (.decimal, .integer): return self.append(parsing: Array(String(value.integer).utf8), as: type)
         case (.decimal, .float): return self.append(parsing: Array(String(value.float).utf8), as: type)
         case (.decimal, .longInteger), (.double, .longInteger): return self.append(parsing: value.text.array, as: type)
@@ -113,7 +118,7 @@ extension RowBuilder {
         return true
     }
 
-    private func append(milliseconds: Int64, as type: SQLType) -> Bool {
+    private func append(milliseconds: Int64, plus fraction: Int64 = 0, as type: SQLType) -> Bool {
         let day: Int64 = 86_400_000
         switch type {
         case .interval:
@@ -123,7 +128,7 @@ extension RowBuilder {
         case .time where !(0..<day).contains(milliseconds): return false
         case _ where !Self.instants.contains(milliseconds): return false
         case .date: self.append(word: UInt64(bitPattern: milliseconds / day - (milliseconds % day < 0 ? 1 : 0)))
-        default: self.append(word: UInt64(bitPattern: milliseconds * 1_000))
+        default: self.append(word: UInt64(bitPattern: milliseconds * 1_000 + fraction))
         }
         return true
     }

@@ -31,11 +31,7 @@ package struct RowWriter {
             isText ? self.fields.map { Field($0.name, .text) } : self.fields,
             trimming: isText ? [] : result.trimmedColumns,
             to: (isList ? Self.separatingLines(of: output) : output).printingTimes(in: session.time),
-            formats: FormatCatalog(connectors: session.connectors, readsPipes: false) { [observer = session.observer] in
-                // The encoder's advice names an option that only COPY has.
-                let cause = $0.split(separator: ";", omittingEmptySubsequences: false).dropLast().joined(separator: ";")
-                observer.log(.warning, cause + "; import such columns as text")
-            }
+            formats: FormatCatalog(connectors: session.connectors, readsPipes: false) { _ in }
         )
     }
 
