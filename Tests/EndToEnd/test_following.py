@@ -97,6 +97,16 @@ class Rotations(InDirectory):
             self.assertEqual(self.resume(stream(f'"logs/app.log" :follow true {option}')), entries(number, number + 1))
             self.assertEqual("was rewritten" in self.stderr, "false" in option, self.stderr)
 
+    def test_a_corrected_file_stops_the_stream_unless_it_is_declared_to_rotate(self):
+        self.append(text(0, 9))
+        self.resume(stream())
+        self.append(text(0, 9).replace(b"0004", b"4"), "draft")
+        (self.directory / "draft").replace(self.log)
+
+        self.assertEqual(self.resume(stream(), code=1), [])
+        self.assertIn("'logs/app.log': it was rewritten", self.stderr)
+        self.assertEqual(len(self.resume(stream('"logs/app.log" :follow true :rotates true'))), 9)
+
     def test_a_log_that_is_removed_without_a_copy_gets_one_warning(self):
         self.append(text(0, 2))
         self.resume(stream())

@@ -181,22 +181,25 @@ class ParquetInFolder(Folder, unittest.TestCase):
         self.assertNotIn("warning", self.resume(self.sql()))
         self.put("a.parquet", numbers(1, 2))
 
-        self.assertIn("a.parquet' was rewritten", self.resume(self.sql()))
+        self.assertIn("a.parquet': it was rewritten", self.resume(self.sql(), code=1))
+        self.resume(self.sql().replace("follow =", "rotates = true, follow ="))
         self.assertEqual(self.ids(), [0, 0, 1])
 
-    def test_a_change_between_the_fingerprinted_ranges_gets_a_warning(self):
+    def test_a_change_between_the_fingerprinted_ranges_stops_the_stream(self):
         content = numbers(0, 20_000, "(compression 'none')")
         self.put("a.parquet", content)
         self.resume(self.sql())
+        self.put("a.parquet", content)
+        self.assertNotIn("warning", self.resume(self.sql()))
         self.put("a.parquet", content[:9000] + b"\xff" + content[9001:])
 
-        self.assertIn("a.parquet' was modified", self.resume(self.sql().replace("follow =", "rotates = true, follow =")))
+        self.assertIn("a.parquet': it was rewritten", self.resume(self.sql(), code=1))
 
     def test_a_replaced_file_with_the_same_size_and_start_is_read_again(self):
         wide = ", ".join(f"0 AS c{index}" for index in range(9))
         for first in 0, 1:
             self.put("a.parquet", parquet(f"SELECT i AS pad, {first} AS id, {wide} FROM range(2000) t(i)", "(compression 'none')"))
-            self.resume(self.sql())
+            self.resume(self.sql().replace("follow =", "rotates = true, follow ="))
 
         self.assertEqual(self.ids(), [0] * 2000 + [1] * 2000)
 

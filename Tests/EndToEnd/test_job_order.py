@@ -37,7 +37,7 @@ class Results(harness.WithDirectory):
         program = """(define-mapreduce codes :input (distributed-files "codes.txt") :output (distributed-path "out")
                        :map (lambda (line) (emit line 1)))
                      (for ([code _] (job:get-results (submit-job codes))) (println [code]))"""
-        self.assertEqual(sorted(self.printed(program)), ['["+49"]', '["007"]', "[7]"])
+        self.assertEqual(sorted(self.printed(program)), ['["+49"]', '["007"]', '["7"]'])
 
 
 class Batches(WithHome, harness.WithDirectory):
@@ -76,16 +76,16 @@ class Batches(WithHome, harness.WithDirectory):
         self.assertIn("submit the writer first", done.stderr)
         self.assertEqual(self.result(), ["a", "2"])
 
-    def test_incomplete_output_is_read_with_a_warning(self):
+    def test_incomplete_output_is_refused(self):
         self.printed(chain(self.home), "-D", "weight=1", "--parallelism", "1")
         reader = chain(self.home, submissions="(submit-job two)")
         success = self.home / "between/_SUCCESS"
         self.assertNotIn("_SUCCESS", self.run_program(reader, "-D", "weight=1").stderr)
 
         success.write_text(success.read_text().replace('"parts":', '"parts":1'))
-        self.assertIn("part files that its _SUCCESS lists", self.run_program(reader, "-D", "weight=1").stderr)
+        self.assertRegex(self.run_program(reader, "-D", "weight=1").stderr, "part files that its _SUCCESS lists.*:allow-partial")
         success.unlink()
-        self.assertIn("has part files but no _SUCCESS", self.run_program(reader, "-D", "weight=1").stderr)
+        self.assertRegex(self.run_program(reader, "-D", "weight=1").stderr, "has part files but no _SUCCESS.*:allow-partial")
 
 
 class OnThreeNodes(WithHome, harness.WithCluster):

@@ -38,10 +38,6 @@ import Testing
 
         #expect(outcome.code == 0)
         #expect(try self.folder.lines() == ["a\t2", "b\t1"])
-        expect(
-            outcome.notes,
-            contains: ["warning: job job: 'link' is the same file as 'in/text'", "read once"]
-        )
     }
 
     @Test func `data after the end of a gzip stream is an error even if records may be skipped`() throws {
@@ -75,18 +71,11 @@ import Testing
         )
     }
 
-    @Test func `a directory that a wildcard matches is skipped`() throws {
+    @Test func `a directory that a wildcard matches is an error`() throws {
         try self.folder.write("not counted\n", to: "in/directory/text")
         try self.folder.writeWordCount()
 
-        let outcome = try self.folder.run()
-
-        #expect(outcome.code == 0)
-        expect(
-            outcome.notes,
-            contains: ["warning: job job: 'in/*' matches the directory 'in/directory'", ":recursive true"]
-        )
-        #expect(try self.folder.lines() == ["a\t2", "b\t1"])
+        try self.expectFailure(["it also matches the directory 'in/directory'", ":recursive true"])
     }
 
     @Test func `with :recursive false, directories are skipped without a warning`() throws {

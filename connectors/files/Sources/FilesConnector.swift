@@ -175,7 +175,8 @@ public struct FilesConnector: ConnectorFactory {
             ends: ends,
             delimiter: try Self.delimiter(of: call),
             remote: try self.remoteInput(of: call),
-            nodes: patterns.isEmpty ? nil : self.cluster.map { ($0, selection) }
+            nodes: patterns.isEmpty ? nil : self.cluster.map { ($0, selection) },
+            allowsPartial: selection.allowsPartial
         )
         guard call.boolean("follow") == true else {
             if let followOption { throw call.error(":\(followOption) applies only with :follow true") }
@@ -228,6 +229,7 @@ public struct FilesConnector: ConnectorFactory {
             readsFolders: files.readsFolders,
             startsAtEnd: settings.startsAtEnd,
             rotates: settings.rotates,
+            allowsPartial: selection.allowsPartial,
             typed: typed
         )
         if let cluster { source.join(cluster, settings) }
@@ -330,7 +332,7 @@ public struct FilesConnector: ConnectorFactory {
             replacesOutput: call.boolean("overwrite") ?? false,
             // A typed format compresses individual pages rather than the whole file, and folders have their own encoder.
             compresses: call.text("compression") == "zstd" && self.typedFormat(of: call) == nil && !isPartitioned,
-            isDurable: call.boolean("durable") ?? false,
+            isDurable: call.boolean("durable") ?? true,
             directories: call.text("directories").flatMap(DatedDirectories.init),
             rollAfter: call.duration("roll-after")
         )

@@ -39,7 +39,7 @@ import Testing
         ("a[1].txt", ["a[1].txt"]),
         ("a[[]1].txt", ["a[1].txt"]),
         ("a\\[1].txt", ["a[1].txt"]),
-        ("*", ["a.txt", "a[1].txt", "b.txt", "c.csv", "ä.txt"]),
+        ("*.*", ["a.txt", "a[1].txt", "b.txt", "c.csv", "ä.txt"]),
         ("_*", ["_SUCCESS"]),
         (".h*", [".hidden"]),
         ("year/*/x.txt", ["year/2023/x.txt", "year/2024/x.txt"]),
@@ -78,8 +78,7 @@ import Testing
 
         #expect(self.relative(found.files).filter { ["a.txt", "link.txt"].contains($0) } == ["a.txt"])
         #expect(self.relative(found.files).allSatisfy { !$0.contains("..") })
-        #expect(found.remarks.count == 1)
-        #expect(found.remarks.allSatisfy { $0.contains("is the same file as") })
+        #expect(found.remarks == [])
     }
 
     @Test func `hard links are separate files, and each is read once`() throws {
@@ -90,7 +89,6 @@ import Testing
         let found = try FileFinder.find(names.map(self.directory.file), isRecursive: nil)
 
         #expect(self.relative(found.files) == ["a.txt", "hard.txt"])
-        #expect(found.remarks.count == 1)
     }
 
     @Test func `the first name that is found is kept, even if it is a link`() throws {
@@ -146,7 +144,7 @@ import Testing
     }
 
     @Test func `directories that match a wildcard are skipped unless reading is recursive`() throws {
-        let passed = try FileFinder.files(of: [self.directory.file("*")], isRecursive: nil)
+        let passed = try FileFinder.files(of: [self.directory.file("*")], isRecursive: false)
         let all = try FileFinder.files(of: [self.directory.file("*")], isRecursive: true)
 
         #expect(!self.relative(passed).contains("year/2023/x.txt"))
@@ -200,18 +198,12 @@ import Testing
         #expect(error?.message.contains(":recursive true") == true)
     }
 
-    @Test(arguments: [(Bool?.none, true), (false, false), (true, false)])
-    func `skipped directories cause a warning unless :recursive is set`(
-        isRecursive: Bool?,
-        isTold: Bool
-    ) throws {
+    @Test func `a directory that matches a wildcard is an error unless :recursive is set`() throws {
         let pattern = self.directory.file("*")
 
-        let remarks = try FileFinder.find([pattern], isRecursive: isRecursive).remarks
+        let error = #expect(throws: ConnectorError.self) { try FileFinder.find([pattern], isRecursive: nil) }
 
-        #expect(remarks.count == (isTold ? 1 : 0))
-        #expect(remarks.allSatisfy { $0.contains("'\(pattern)' matches ") && $0.contains("which ") })
-        #expect(remarks.allSatisfy { $0.contains(":recursive true") })
+        #expect(error?.message.contains(":recursive true") == true)
     }
 
     @Test func `a pattern without a match is an error even if other patterns match`() {

@@ -178,7 +178,7 @@ extension FormatCatalog {
         }
         var settings: [String: SettingValue] = [
             "overwrite": .boolean(options.flag("overwrite") ?? (partSuffix == nil)),
-            "durable": .boolean(options.flag("durable") ?? false),
+            "durable": .boolean(options.flag("durable") ?? true),
         ]
         if modes == ["append"] { settings["sql:append"] = .list(self.supersededRuns.map { .string($0) }) }
         if modes == ["overwrite_partitions"], partSuffix != nil { settings["overwrite-partitions"] = .boolean(true) }

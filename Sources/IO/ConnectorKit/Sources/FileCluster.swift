@@ -123,7 +123,7 @@ package struct FileTotals: Hashable, Sendable {
 /// What a job does about the nodes that are down when it lists its files.
 package enum AbsentNodeRule: Hashable, Sendable {
     case proceed
-    /// The job starts with a warning, because nothing suggests that the nodes have any of its files.
+    /// The job starts with a warning, because an earlier run found none of its files on the nodes.
     case warn(String)
     /// The job starts with a warning, because the user accepts partial input.
     case omit(String)
@@ -135,12 +135,14 @@ package enum AbsentNodeRule: Hashable, Sendable {
         case shared
         /// At least two nodes have files, and not the same ones.
         case spread
+        /// An earlier run has listed them, and has recorded which nodes had any.
+        case recorded
         case unknown
     }
 
     /// Applies the rule; `holders` are the absent nodes on which an earlier run found files.
     package init(_ selection: FileSelection, absent: [UInt32], holders: [UInt32], evidence: Evidence) {
-        let needed: [UInt32] = selection.isPerNode || evidence == .spread ? absent : holders
+        let needed: [UInt32] = selection.isPerNode || evidence == .spread || evidence == .unknown ? absent : holders
         let input = "'\(selection.summary)'"
         if needed.isEmpty {
             let text =

@@ -45,10 +45,7 @@ final class RemoteInput: Sendable {
                 let advice = ", only folders; use '\(name)/*' for the files in them, or set :recursive true"
                 try unmatched("no file matches '\(name)'" + (hasFolders ? advice : "; check the path"))
             } else if hasFolders, self.isRecursive == nil {
-                note(
-                    "'\(name)' matches folders, which are skipped; set :recursive true to read the files inside, or "
-                        + ":recursive false to suppress this warning"
-                )
+                throw FileFinder.undecided(name, matches: "folders")
             }
             for object in objects {
                 let path = url.isWeb ? name : "\(url.with(key: object.key))"

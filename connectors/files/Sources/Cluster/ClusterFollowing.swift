@@ -139,7 +139,8 @@ final class ClusterFollowing: Sendable {
         let isSpread =
             survey.absent.isEmpty || layout.followers.count < 2
             ? false : try self.route.cluster.isSpread(self.selection)
-        let evidence: AbsentNodeRule.Evidence = survey.isEvidentlyShared ? .shared : isSpread ? .spread : .unknown
+        let evidence: AbsentNodeRule.Evidence =
+            survey.isEvidentlyShared ? .shared : isSpread ? .spread : search.recalled.isEmpty ? .unknown : .recorded
         switch AbsentNodeRule(self.selection, absent: survey.absent, holders: layout.holders, evidence: evidence) {
         case .wait(let reason): return reason
         case .omit(let text): files.warn([text])

@@ -36,6 +36,8 @@ struct FileRecord: Hashable, Sendable {
     /// A digest of length 0 requires only that the content extends to its offset.
     var anchor: ByteDigest?
 
+    var signature = ContentSignature()
+
     /// The largest content length observed so far.
     var length: Int64 = 0
 
@@ -129,12 +131,13 @@ struct FileBookmark: Hashable, Sendable {
 
     var name: String {
         let (record, anchor) = (self.record, self.record.anchor)
+        // The signature shares a field with the six flags, above which every release ignores unknown bits.
         let flags = [record.isActive, record.isCopy, record.isSkipped, self.isDrained, self.isRetired, anchor != nil]
         let numbers: [UInt64] = [
             record.inode, UInt64(record.head.length), record.head.hash, UInt64(record.serial), Self.version,
             UInt64(record.head.offset), UInt64(anchor?.offset ?? 0), UInt64(anchor?.length ?? 0), anchor?.hash ?? 0,
             UInt64(record.stamp.size), UInt64(bitPattern: record.stamp.modified), UInt64(record.length),
-            record.kind.rawValue, flags.reversed().reduce(0) { $0 << 1 | ($1 ? 1 : 0) },
+            record.kind.rawValue, flags.reversed().reduce(record.signature.bits) { $0 << 1 | ($1 ? 1 : 0) },
             UInt64(self.position), UInt64(self.cursor.offset), self.cursor.skip.rawValue,
         ]
         let texts = [
@@ -204,6 +207,7 @@ extension FileBookmark {
         (self.record.length, self.record.kind) = (Int64(numbers[11]), kind)
         (self.record.isActive, self.record.isCopy, self.record.isSkipped) = (flags[0], flags[1], flags[2])
         (self.isDrained, self.isRetired) = (flags[3], flags[4])
+        self.record.signature = ContentSignature(bits: numbers[13] >> UInt64(flags.count))
         (self.position, self.cursor) = (Int64(numbers[14]), ReadCursor(offset: Int64(numbers[15]), skip: skip))
         return true
     }

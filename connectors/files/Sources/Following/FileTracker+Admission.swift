@@ -6,7 +6,7 @@ extension FileTracker {
     private static let comparedBytes = 256 << 10
 
     /// The maximum number of rotated files to examine for each log, newest first.
-    private static let generationLimit = 16
+    static let generationLimit = 16
 
     /// The common name prefixes of logrotate `olddir` directories.
     ///
@@ -152,12 +152,16 @@ extension FileTracker {
             // Typed files are not rotated, so only the patterns decide which of them are read.
             let isLog = sample.kind != .typed
             if isLog, self.isCopy(candidate, sample, log: log?.home, &entry, scan, disk) { return }
+            let home = log?.home ?? disk.target(of: file.path)
+            // A worker may be the only process that has read the earlier file.
+            if candidate.isMatched, let error = self.correctionError(for: file.path, sample, home: home) {
+                return self.effects.append(.fail(error))
+            }
             entry.isDecided = true
             guard isLog || candidate.isMatched else { return }
             guard scan.createsSplits, candidate.isMatched || log?.isOld == false && !self.isInBaseline(sample) else {
                 return
             }
-            let home = log?.home ?? disk.target(of: file.path)
             self.admit(candidate, sample, path: log?.path ?? file.path, home: home, scan, disk)
         }
     }
@@ -274,6 +278,10 @@ extension FileTracker {
         record.serial = UInt32(truncatingIfNeeded: scan.wallTime / 1_000 &+ Int64(self.files.count))
         record.isActive = candidate.isMatched && !sample.kind.isWhole && !name.hasSuffix
         record.isSkipped = self.configuration.startsAtEnd && self.isFirstRun && sample.kind.isWhole
+        // The head and the anchor cover a small file completely.
+        if sample.kind == .typed, !record.isSkipped, record.anchor?.offset ?? 0 > record.head.end {
+            record.signature = ContentSignature(ofTyped: file, on: disk) ?? ContentSignature()
+        }
         var tracked = TrackedFile(name: FileBookmark(record: record).name, record: record, state: .present, file: file)
         (tracked.readableLength, tracked.contentTime) = (sample.tail?.end ?? 0, file.stamp.modified)
         (tracked.changedAt, tracked.firstScan) = (scan.now, self.scanCount)

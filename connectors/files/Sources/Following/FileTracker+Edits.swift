@@ -1,4 +1,6 @@
-/// The detection of edits, which a materialized view reports because it cannot retract the rows of a file.
+internal import ConnectorKit
+
+/// The detection of edits, which matter because a stream cannot retract the rows of a file.
 extension FileTracker {
     /// The size up to which a file is hashed whole, which is also the number of bytes that one scan may hash.
     private static let hashedBytesLimit: Int64 = 4 << 20
@@ -9,7 +11,9 @@ extension FileTracker {
         guard let file = self.files[index].file, file.stamp != old else { return }
         guard record.kind != .typed else {
             // A run may end before the file has settled, and the next one would not see the change.
-            if record.anchor?.offset ?? 0 > record.head.end { self.effects.append(.edited(record.path)) }
+            if !record.signature.isKnown, record.anchor?.offset ?? 0 > record.head.end {
+                self.effects.append(.edited(record.path))
+            }
             return
         }
         let digest = self.files[index].digest.take()
@@ -52,6 +56,26 @@ extension FileTracker {
     /// Returns whether ``checkEdits(_:_:)`` has work left for a file that has settled.
     func awaitsEditCheck(_ file: TrackedFile) -> Bool {
         Self.needsDigest(file) || file.isBackup && self.configuration.rotates == nil
+    }
+
+    /// Returns the error for a new file that would repeat records of the file which it has replaced.
+    func correctionError(for path: String, _ sample: ContentSample, home: String) -> ConnectorError? {
+        guard self.configuration.rotates != true else { return nil }
+        let replaced = (self.generations[home] ?? []).suffix(Self.generationLimit).map { self.files[$0] }.filter {
+            $0.record.inode != 0 && !$0.record.isSkipped
+                && ($0.isBackup || $0.state != .present && $0.record.location == home)
+        }
+        // The rows of two typed files cannot be compared by their bytes.
+        let isRepeated = replaced.contains { old in
+            sample.kind == .typed || old.record.signature.isRepeated(in: sample.head)
+                || old.record.head.length == ByteDigest.headLimit && old.record.head == sample.headDigest
+        }
+        guard isRepeated else { return nil }
+        let message =
+            "cannot follow '\(path)': it was rewritten, and \(sample.kind == .typed ? "may repeat" : "repeats") records "
+            + "that were already read; restore the file and append the correction, start the job again without its "
+            + "output, or set :rotates true (rotates in SQL) to read the whole file again"
+        return ConnectorError(.user, retry: .never, message)
     }
 
     /// Reports a new file whose path has been read before, if the source declares that its files do not rotate.

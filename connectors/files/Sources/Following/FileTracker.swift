@@ -63,7 +63,7 @@ struct FileTracker: Sendable {
 
         /// Whether a new file at a known path is a rotation, or nil to infer this from the name of the old file.
         ///
-        /// It determines only what is reported, and not what is read.
+        /// Unless it is true, a file that corrects one that was read is an error.
         var rotates: Bool?
 
         /// The maximum number of files to keep open.
@@ -260,7 +260,8 @@ struct FileTracker: Sendable {
             return
         }
         // It is not worth decompressing a whole unchanged file just to verify its anchor.
-        let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: file.stamp != record.stamp)
+        let checksAnchor = file.stamp != record.stamp || record.kind == .typed && file.id.inode != record.inode
+        let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: checksAnchor)
         guard match == .full else { return }
         self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
     }
@@ -380,6 +381,7 @@ struct FileTracker: Sendable {
             new.record.length = new.readableLength
         }
         if new.record.head != old.record.head {
+            if sample.kind != .typed { new.record.signature = ContentSignature(ofText: sample.head) }
             self.heads.remove(index, head: old.record.head)
             self.heads.insert(index, head: new.record.head)
         }

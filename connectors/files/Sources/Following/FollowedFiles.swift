@@ -92,6 +92,9 @@ final class FollowedFiles: Sendable {
     /// The decoding of the files, or nil if they are text.
     let typed: TypedFiles?
     let clock: Clock
+
+    /// Whether the stream continues if a file is removed before all of its known records have been read.
+    let allowsPartial: Bool
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
 
@@ -119,6 +122,7 @@ final class FollowedFiles: Sendable {
         encoding: TextEncoding?,
         startsAtEnd: Bool = false,
         rotates: Bool? = nil,
+        allowsPartial: Bool = true,
         typed: TypedFiles? = nil,
         heldLimit: Int = FileTracker.heldLimit,
         watchedMinimum: Int = FileSearch.watchedMinimum,
@@ -126,6 +130,7 @@ final class FollowedFiles: Sendable {
     ) {
         self.encoding = encoding
         self.typed = typed
+        self.allowsPartial = allowsPartial
         self.clock = clock
         var limit = rlimit()
         let isKnown = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0

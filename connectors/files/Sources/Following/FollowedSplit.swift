@@ -94,21 +94,26 @@ struct FollowedSplit {
         return warning + ", and its copy '\(file.record.location)' does not contain them"
     }
 
+    /// The records that are known to be lost because the file no longer exists, unless the split has been retired.
+    var knownLoss: String? {
+        guard let file = self.file, file.state == .gone, !self.isRetired, !file.record.isSkipped else { return nil }
+        let record = file.record
+        guard record.kind == .typed else {
+            return self.unreadBytesWarning(record).map { $0 + ", and no copy was found" }
+        }
+        guard self.completeStamp != record.stamp else { return nil }
+        return "'\(record.location)' was removed or replaced, so any rows after row \(self.progress.position) are lost"
+    }
+
     /// Retires the split if its file no longer exists.
     ///
     /// Returns a warning unless all of the file's content is known to have been read.
     mutating func retireIfGone() -> String? {
         guard let file = self.file, file.state == .gone, !self.isRetired else { return nil }
+        let (loss, record) = (self.knownLoss, file.record)
         (self.isRetired, self.checkpointName) = (true, nil)
-        let record = file.record
-        guard !record.isSkipped else { return nil }
-        if let warning = self.unreadBytesWarning(record) { return warning + ", and no copy was found" }
-        let isPartlyRead = record.kind != .plain && self.completeStamp != record.stamp
-        guard record.isActive || isPartlyRead else { return nil }
-        if record.kind == .typed {
-            return
-                "'\(record.location)' was removed or replaced, so any rows after row \(self.progress.position) are lost"
-        }
+        guard loss == nil, !record.isSkipped, record.kind != .typed else { return loss }
+        guard record.isActive || record.kind != .plain && self.completeStamp != record.stamp else { return nil }
         return "'\(record.location)' was removed or truncated, and no copy was found; any content after byte "
             + "\(max(self.progress.cursor.offset, self.progress.position)) is lost"
     }

@@ -115,7 +115,7 @@ final class FollowingReader: FileStreamReader {
             self.warnings = []
         }
         try self.files.refresh()
-        self.update()
+        try self.update()
         self.cutter.startBlock()
         var openedCount = 0
         while !block.isFull, self.cutter.hasCapacity, self.lender == nil {
@@ -150,7 +150,7 @@ final class FollowingReader: FileStreamReader {
     }
 
     /// Applies the result of the last scan, and queues the files that have more to read.
-    private func update() {
+    private func update() throws(ConnectorError) {
         guard self.needsUpdate || self.files.scanNumber != self.snapshot.number else { return }
         let names = self.unfinished.map { self.splits[$0].name }
         let (snapshot, files) = self.files.changes(after: self.snapshot.number, including: names)
@@ -164,6 +164,11 @@ final class FollowingReader: FileStreamReader {
             self.splits[index].update(file)
             guard index != self.current?.index else { continue }
             if file.state == .gone {
+                if !self.files.allowsPartial, let loss = self.splits[index].knownLoss {
+                    let advice =
+                        "restore the file, or set :allow-partial true (allow_partial in SQL) to accept the loss"
+                    throw ConnectorError(.user, retry: .never, "\(loss); \(advice)")
+                }
                 if let warning = self.splits[index].retireIfGone() { self.warnings.append(warning) }
                 self.unterminated[index] = nil
                 if self.obstacle?.index == index { self.obstacle = nil }

@@ -19,6 +19,7 @@ struct FollowingSource: StreamSource, CapableSource {
         readsFolders: Bool = false,
         startsAtEnd: Bool = false,
         rotates: Bool? = nil,
+        allowsPartial: Bool = false,
         typed: TypedFiles? = nil
     ) {
         self.patterns = patterns
@@ -30,6 +31,7 @@ struct FollowingSource: StreamSource, CapableSource {
             encoding: encoding,
             startsAtEnd: startsAtEnd,
             rotates: rotates,
+            allowsPartial: allowsPartial,
             typed: typed
         )
     }

@@ -107,6 +107,7 @@ extension FileRecord {
         self.init(path: path, home: home, location: location, inode: file.id.inode, head: sample.headDigest)
         (self.stamp, self.kind, self.anchor) = (file.stamp, sample.kind, sample.tail)
         self.generation = sample.generation
+        if sample.kind != .typed { self.signature = ContentSignature(ofText: sample.head) }
         self.length = sample.tail?.end ?? self.head.end
     }
 
@@ -130,7 +131,15 @@ extension FileRecord {
         let count = max(anchor.length, 1)
         guard let bytes = disk.bytes(of: file, at: anchor.end - Int64(count), count: count) else { return .unknown }
         guard bytes.count == count else { return hasHead ? .shorter : .different }
-        return anchor.length == 0 || anchor.matches(bytes) ? .full : .different
+        guard anchor.length == 0 || anchor.matches(bytes) else { return .different }
+        return self.matchWhole(file, on: disk)
+    }
+
+    /// Compares all bytes of a typed file that may have been rewritten.
+    private func matchWhole(_ file: DiskFile, on disk: some FileInspector) -> ContentMatch {
+        guard self.kind == .typed, self.signature.isKnown, file.stamp != self.stamp || file.id.inode != self.inode
+        else { return .full }
+        return ContentSignature(ofTyped: file, on: disk).map { $0 == self.signature ? .full : .different } ?? .unknown
     }
 
     /// Returns whether `file` has the inode that last held the content, and that inode has not been reused since.

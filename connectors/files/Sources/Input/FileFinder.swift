@@ -4,7 +4,7 @@ internal import ConnectorKit
 ///
 /// A directory that a pattern names literally expands to its files and, unless `isRecursive` is false, to those of its
 /// subdirectories. Hidden names and names that start with `_` are skipped. A directory that is matched only by a
-/// wildcard is skipped unless `isRecursive` is true. Symbolic links to files are followed. Links to directories are
+/// wildcard is an error unless `isRecursive` decides. Symbolic links to files are followed. Links to directories are
 /// followed only if a pattern names them, so that a cycle of links cannot cause an infinite loop.
 ///
 /// Files are deduplicated by identity. A file that is found under several names, through symbolic links, indirect paths
@@ -46,7 +46,7 @@ struct FileFinder {
     /// If false, such a pattern is an error.
     private var readsPipes = false
     private var files: [File] = []
-    private var names: [FileIdentity: String] = [:]
+    private var identities: Set<FileIdentity> = []
     private var skippedDirectories: [String] = []
     private var remarks: [String] = []
 
@@ -55,10 +55,6 @@ struct FileFinder {
 
     /// The directories in which the current pattern found no files.
     private var emptyDirectories: [String] = []
-
-    /// The first alias (a second name) found for a file, and the name under which that file is read.
-    private var firstAlias: (name: String, first: String)?
-    private var aliasCount = 0
 
     init(isRecursive: Bool?) {
         self.isRecursive = isRecursive
@@ -71,11 +67,12 @@ struct FileFinder {
         try self.find(patterns, isRecursive: isRecursive).files
     }
 
-    /// Returns the same files as ``files(of:isRecursive:)``, with warnings about anything that was skipped.
+    /// Returns the same files as ``files(of:isRecursive:)``, with warnings about partial input.
     static func find(
         _ patterns: [String],
         isRecursive: Bool?,
-        readsPipes: Bool = false
+        readsPipes: Bool = false,
+        allowsPartial: Bool = false
     ) throws(ConnectorError) -> (files: [File], remarks: [String]) {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.readsPipes = readsPipes
@@ -90,9 +87,9 @@ struct FileFinder {
             if let last = unique.last?.path, last == file.path, last.utf8.elementsEqual(file.path.utf8) { continue }
             unique.append(file)
         }
-        finder.noteAliases()
         try Self.checkAreWhole(unique)
-        return (unique, finder.remarks + IncompleteOutput.warnings(about: unique.lazy.map(\.path)))
+        let warnings = try IncompleteOutput.check(unique.lazy.map(\.path), allowsPartial: allowsPartial)
+        return (unique, finder.remarks + warnings)
     }
 
     /// Returns an explanation if any pattern matches no files, or nil if all patterns match.
@@ -155,7 +152,7 @@ struct FileFinder {
     private mutating func find(_ text: String) throws(ConnectorError) {
         let start = self.files.count
         if let reason = try self.search(for: text) { throw ConnectorError(.user, retry: .never, reason) }
-        self.warnAboutSkippedDirectories(text)
+        try self.checkSkippedDirectories(text)
         if let warning = try TableLayout.check(self.files[start...], of: text) { self.remarks.append(warning) }
     }
 
@@ -180,28 +177,19 @@ struct FileFinder {
         return roots.contains(where: IncompleteOutput.isEmptyResult) ? nil : self.nothingFound(text)
     }
 
-    private mutating func noteAliases() {
-        guard let alias = self.firstAlias else { return }
-        let others =
-            switch self.aliasCount {
-            case ...1: ""
-            case 2: ", and one other duplicate name was found"
-            default: ", and \(self.aliasCount - 1) other duplicate names were found"
-            }
-        self.remarks.append(
-            "'\(alias.name)' is the same file as '\(alias.first)'\(others); each file is read once"
-        )
+    /// Throws if a skipped directory has files, unless the program sets `:recursive` explicitly.
+    private func checkSkippedDirectories(_ pattern: String) throws(ConnectorError) {
+        guard self.isRecursive == nil else { return }
+        for directory in self.skippedDirectories where Self.samples(of: [directory], isRecursive: nil).count > 0 {
+            throw Self.undecided(pattern, matches: "the directory '\(directory)'")
+        }
     }
 
-    /// Warns about skipped directories, unless the program sets `:recursive` explicitly.
-    private mutating func warnAboutSkippedDirectories(_ pattern: String) {
-        guard self.isRecursive == nil, let directory = self.skippedDirectories.first else { return }
-        let count = self.skippedDirectories.count
-        let directories = count == 1 ? "the directory '\(directory)'" : "\(count) directories such as '\(directory)'"
-        self.remarks.append(
-            "'\(pattern)' matches \(directories), which \(count == 1 ? "is" : "are") skipped; set :recursive true to "
-                + "read the files inside, or :recursive false to suppress this warning"
-        )
+    static func undecided(_ pattern: String, matches directories: String) -> ConnectorError {
+        let message =
+            "cannot read '\(pattern)': it also matches \(directories); set :recursive true (recursive in SQL) to read "
+            + "the files inside, or :recursive false to skip them"
+        return ConnectorError(.user, retry: .never, message)
     }
 
     private mutating func expand(
@@ -314,13 +302,7 @@ struct FileFinder {
         self.foundCount += 1
         if var identity = status.identity {
             if status.hasHardLinks { identity.path = OutputDirectory.realPath(name) }
-            if let first = self.names[identity] {
-                guard first != name else { return }
-                self.aliasCount += 1
-                if self.firstAlias == nil { self.firstAlias = (name, first) }
-                return
-            }
-            self.names[identity] = name
+            guard self.identities.insert(identity).inserted else { return }
         }
         guard self.files.count < Self.fileLimit else { throw Self.tooMany(name) }
         self.files.append(

@@ -30,6 +30,9 @@ public struct FilesSource: Source {
     var nodes: (cluster: any FileCluster, selection: FileSelection)?
     let shapes = RecordedShapes()
 
+    /// Whether the incomplete output of a job may be read.
+    var allowsPartial = false
+
     public var summary: String {
         (self.patterns + (self.remote?.patterns.map(\.name) ?? [])).joined(separator: ", ")
     }
@@ -77,7 +80,12 @@ public struct FilesSource: Source {
         _ targetBytes: Int64,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
-        let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive, readsPipes: self.readsPipes)
+        let found = try FileFinder.find(
+            self.patterns,
+            isRecursive: self.isRecursive,
+            readsPipes: self.readsPipes,
+            allowsPartial: self.allowsPartial
+        )
         for remark in found.remarks { note(remark) }
         let objects =
             try self.remote?.list(noting: note) { reason throws(ConnectorError) in

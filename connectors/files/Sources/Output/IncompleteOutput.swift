@@ -1,3 +1,5 @@
+internal import ConnectorKit
+
 /// A check for input directories that contain the incomplete output of another job.
 enum IncompleteOutput {
     /// The maximum number of directories for which a warning is reported.
@@ -6,9 +8,10 @@ enum IncompleteOutput {
     /// The number of bytes to read from `_SUCCESS`, in which the part count precedes the part names.
     private static let summaryBytes = 256
 
-    /// Returns a warning for each directory that has part files but no `_SUCCESS`, or fewer part files than `_SUCCESS`
-    /// lists.
-    static func warnings(about paths: some Sequence<String>) -> [String] {
+    /// Throws if a directory has part files but no `_SUCCESS`, or fewer part files than `_SUCCESS` lists.
+    ///
+    /// Returns warnings instead if partial input is allowed, and for the output of a stream, which is never complete.
+    static func check(_ paths: some Sequence<String>, allowsPartial: Bool) throws(ConnectorError) -> [String] {
         var checked: Set<String> = []
         var roots: Set<String> = []
         var warnings: [String] = []
@@ -25,8 +28,11 @@ enum IncompleteOutput {
             guard roots.insert(root).inserted, let warning = self.warning(about: root, isOfStream: isOfStream) else {
                 continue
             }
-            warnings.append(warning)
-            if warnings.count == self.warningLimit { break }
+            guard allowsPartial || isOfStream else {
+                let advice = ", or set :allow-partial true (allow_partial in SQL) to read the files that exist"
+                throw ConnectorError(.user, retry: .never, warning + advice)
+            }
+            if warnings.count < self.warningLimit { warnings.append(warning) }
         }
         return warnings
     }

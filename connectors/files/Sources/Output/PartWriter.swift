@@ -65,7 +65,8 @@ final class PartWriter: SinkWriter {
         try unsafe self.compressor?.finish { bytes throws(ConnectorError) in try unsafe self.append(bytes) }
         do {
             try self.sync.wait()
-            if self.isDurable { try self.file.synchronize() }
+            // The sync of the directory suffices for an empty file.
+            if self.isDurable, self.bytes > 0 { try self.file.synchronize() }
         } catch {
             throw error.error("flush \(self.bytes) bytes of '\(self.file.path)' to disk")
         }

@@ -35,7 +35,9 @@ package struct FilePatterns: Hashable, Sendable {
     }
 
     package var settings: ConnectorSettings {
-        let options = self.isRecursive.map { [Self.recursionOption: SettingValue.boolean($0)] } ?? [:]
+        var options = self.isRecursive.map { [Self.recursionOption: SettingValue.boolean($0)] } ?? [:]
+        // Only the program knows whether it accepts an incomplete result, so another node reports one as a remark.
+        options["allow-partial"] = .boolean(true)
         return ConnectorSettings(
             name: Self.constructor,
             arguments: self.patterns.map { .string($0) },

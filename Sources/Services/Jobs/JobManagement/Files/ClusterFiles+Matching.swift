@@ -82,8 +82,9 @@ extension ClusterFiles {
     ) throws(ConnectorError) -> String? {
         if case .check = self.use { return nil }
         if absent.isEmpty, evidence == .shared { return nil }
-        let lost =
-            try self.recordedSites()?.unavailable(present: Set(roster.present.map(\.node)).subtracting(absent)) ?? []
+        let sites = try self.recordedSites()
+        let lost = sites?.unavailable(present: Set(roster.present.map(\.node)).subtracting(absent)) ?? []
+        let evidence = evidence == .unknown && sites != nil ? .recorded : evidence
         var warnings: [String] = []
         switch AbsentNodeRule(selection, absent: absent, holders: absent.filter(lost.contains), evidence: evidence) {
         case .wait(let reason): return reason
