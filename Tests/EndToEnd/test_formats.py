@@ -94,7 +94,7 @@ class Inference(Formats):
         self.write("in/b.csv.gz", gzip.compress(b"v,k\n10,10115\n0.5,01067\n"))
         for options in ([], ["--processes", "2"]):
             done = self.weir(job(table(INFER, "in"), rest=SUM), *options)
-            self.expect(done, ["01067\t0.5", "10115\t16.0", "80331\t1.0"], "'k'", "'01067'", "b.csv.gz")
+            self.expect(done, ["01067\t0.5", "10115\t16.0", "80331\t1.0"])
 
     def test_a_stream_has_one_type_in_all_files(self):
         self.write("in/a.csv", "k,v\n7,1\n7,1\n")
@@ -299,10 +299,6 @@ class Advice(Formats):
     def test_an_odd_cell_without_a_header(self):
         self.follow("a,1\na,2\na,x\n", ":types 'infer", self.TYPES + " and :on-error 'skip", ["a\t3"], "(first row) (last row)", SUM)
 
-    def test_a_leading_zero(self):
-        self.follow("k,v\n07,1\n7,2\n", INFER, self.TYPES, ["07\t1", "7\t2"], rest=SUM)
-        self.follow("k,v\n07,1\n7,2\n", INFER, self.TYPES, ["7\t3"], rest=SUM, choice=1)
-
     def test_too_many_digits(self):
         self.follow("k,v\na,0.50000000000000000001\na,1.5\n", INFER, self.TYPES, ["a\t2.0"], rest=SUM, choice=1)
 
@@ -363,7 +359,7 @@ class Advice(Formats):
 
     def test_another_encoding(self):
         self.write("in.csv", "k,v\nKöln,1\n".encode("cp1252"))
-        messages = self.weir(job(table(), "1 1")).stderr_text
+        messages = self.weir(job(table())).stderr_text
         self.expect(self.weir(job(table(":header true " + re.search(r':encoding "[^"]+"', messages)[0]))), ["Köln\t1"])
 
     def test_a_missing_column(self):

@@ -84,7 +84,7 @@ extension ClusterFiles {
         if absent.isEmpty, evidence == .shared { return nil }
         let sites = try self.recordedSites()
         let lost = sites?.unavailable(present: Set(roster.present.map(\.node)).subtracting(absent)) ?? []
-        let evidence = evidence == .unknown && sites != nil ? .recorded : evidence
+        let evidence = evidence == .unknown && sites?.isEmpty == false ? .recorded : evidence
         var warnings: [String] = []
         switch AbsentNodeRule(selection, absent: absent, holders: absent.filter(lost.contains), evidence: evidence) {
         case .wait(let reason): return reason

@@ -19,6 +19,8 @@ package struct InputSites: Hashable, Sendable {
 
     package init(of job: JobCatalog.Job) { self.init(lines: job.outputs, released: job.sites) }
 
+    package var isEmpty: Bool { self.sites.isEmpty }
+
     /// Adds sites, and returns the line that records those that are new.
     package mutating func add(_ found: [Set<UInt32>]) -> String? {
         var texts: [String] = []
