@@ -13,6 +13,7 @@ TPCH_TABLES = ("customer", "lineitem", "nation", "orders", "part", "partsupp", "
 MARKER = "end_of_result"
 RUN_SECONDS_LIMIT = 600
 CELL = re.compile(r'("(?:[^"]|"")*"|[^,\n]*)([,\n])')
+ESCAPED_FORMULA = re.compile(r"^'(?='*[-=+@\t\r].)", re.DOTALL)
 
 Row = list[str | None]
 
@@ -21,7 +22,7 @@ def parse_csv(text: str) -> list[Row]:
     """An empty cell is NULL unless it is quoted, which Python's csv module cannot tell."""
     rows: list[Row] = [[]]
     for cell, end in CELL.findall(text.replace("\r\n", "\n")):
-        rows[-1].append(cell[1:-1].replace('""', '"') if cell.startswith('"') else cell or None)
+        rows[-1].append(ESCAPED_FORMULA.sub("", cell[1:-1].replace('""', '"')) if cell.startswith('"') else cell or None)
         if end == "\n":
             rows.append([])
     return rows[:-1]

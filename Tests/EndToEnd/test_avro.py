@@ -430,7 +430,8 @@ class AvroTopics(WithFixtures):
             found = self.copy(self.call(source, schema + end), "(stdout :format 'json)", *options)
             self.assertEqual(found, [":decimals"])
             sink = self.topic([])
-            self.assertEqual(self.copy(self.call(source, schema + end + (EXACT if options == ONCE else ":decimals 'text")), self.call(sink, schema), *options), [])
+            kept = EXACT if options == ONCE else ":decimals 'text"
+            self.assertEqual(self.copy(self.call(source, schema + end + kept), self.call(sink, schema), *options), [])
             self.assertEqual(subprocess.check_output(["kcat", "-C", "-b", self.address, "-t", sink, "-e", "-q", "-f", "%s"]), LOST * 2)
 
     def test_omitted_fields_get_their_defaults_in_files_and_topics(self):

@@ -117,14 +117,6 @@ class Folder:
 
             self.assertNotIn("warning", process.communicate(timeout=WAIT_SECONDS)[1])
 
-    def test_a_replaced_file_is_read_again_with_a_warning(self):
-        self.put("a.parquet", numbers(0, 2))
-        self.resume(self.sql())
-        self.put("a.parquet", numbers(2, 4))
-
-        self.assertRegex(self.resume(self.sql()), "warning.*a.parquet' was (rewritten|replaced)")
-        self.assertEqual(self.ids(), [0, 1, 2, 3])
-
     def test_a_file_of_another_format_is_named(self):
         self.put("bad.parquet", b"id\n1\n2\n3\n4\n5\n6\n")
 
@@ -257,6 +249,14 @@ class ParquetInBucket(Folder, unittest.TestCase):
 
     def put(self, name, content):
         self.bucket.put(f"in/{name}", content)
+
+    def test_a_replaced_object_is_read_again_with_a_warning(self):
+        self.put("a.parquet", numbers(0, 2))
+        self.resume(self.sql())
+        self.put("a.parquet", numbers(2, 4))
+
+        self.assertRegex(self.resume(self.sql()), "warning.*a.parquet' was (rewritten|replaced)")
+        self.assertEqual(self.ids(), [0, 1, 2, 3])
 
 
 class ParquetInView(WithCluster):

@@ -400,14 +400,13 @@ class OtherJobs(WithHosts):
         eventually(lambda: 5 in self.numbers("copy"), "the node is read again")
         self.assertEqual(self.numbers("copy"), [1, 2, 3, 4, 5])
 
-    def test_an_absent_node_causes_a_warning_unless_the_input_is_shared(self):
+    def test_an_absent_node_is_awaited_unless_the_input_is_shared(self):
         books = self.write_books(numbers=[1])
         shared = self.write("shared/book.txt", books[1])
         self.nodes[2].kill()
 
-        reports = [self.ended(self.start(COUNT, pattern, output)) for pattern, output in [("*.txt", "own"), (shared, "shared")]]
-
-        self.assertEqual(["only on node 3" in report for report in reports], [True, False], reports)
+        self.assertNotIn("node 3, which is down", self.ended(self.start(COUNT, shared, "shared")))
+        self.waits(self.start(COUNT, "*.txt", "own"), "is waiting for node 3")
 
     def test_a_waiting_job_can_be_cancelled(self):
         self.write_books()
