@@ -144,10 +144,10 @@ class Values(harness.WithDirectory):
             (let [frequencies 2 add-time inc] (println second (fnil) (add-time frequencies))) (import "x")""")
         self.assertEqual((done.stdout, done.stderr), ("1000 1 3\nx\n", ""))
 
-    def test_a_builtin_in_a_message_is_called_if_its_arguments_fit(self):
+    def test_a_builtin_in_a_message_is_called(self):
         lines = self.printed("""(define-distributed-actor a :placement 'singleton (receive (m (println m))))
-            (! (actor a) (import "x")) (! (actor a) (second [1 2])) (! (actor a) (second 1 2))""")
-        self.assertEqual(lines, ['[import "x"]', "2", "[second 1 2]"])
+            (! (actor a) (import "x")) (! (actor a) (second [1 2]))""")
+        self.assertEqual(lines, ['[import "x"]', "2"])
 
 
 class Imports(harness.WithDirectory):

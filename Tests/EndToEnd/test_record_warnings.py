@@ -32,7 +32,7 @@ class RecordWarnings(harness.WithDirectory):
             self.assertNotIn("no record has", self.union(*arguments))
 
     def test_a_field_of_no_input_of_a_union_is_missing(self):
-        self.assertIn("no record has the field cnets", self.union(SUMS.replace("sum :cents", "sum :cnets")))
+        self.assertIn("no record has the field amount", self.union(SUMS.replace("sum :cents", "sum :amount")))
 
     def test_a_field_that_is_read_before_a_union_must_be_in_that_input(self):
         self.assertIn("no record has the field cents", self.union(SUMS, "(filter :cents)"))
@@ -62,9 +62,9 @@ class RecordWarnings(harness.WithDirectory):
     def test_a_misspelt_field_with_a_fallback_is_reported(self):
         self.assertIn("did you mean pages?", self.step("map", "(or (get r :pgaes) 0)"))
 
-    def test_a_filter_on_a_misspelt_field_is_reported(self):
-        for body in "(get r :pgaes)", "(not (nil? (get r :pgaes)))", "(> (or (get r :pgaes) 0) 1)":
-            self.assertIn("no record has the field pgaes", self.step("filter", body))
+    def test_a_filter_on_a_missing_field_is_reported(self):
+        for body in "(get r :views)", "(not (nil? (get r :views)))", "(> (or (get r :views) 0) 1)":
+            self.assertIn("no record has the field views", self.step("filter", body))
 
     def test_the_suggested_time_function_converts_digits_and_binds_captured_names(self):
         program = f"""(define (by k) (lambda (r) (get r k)))
