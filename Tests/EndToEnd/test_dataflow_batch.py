@@ -147,7 +147,7 @@ class Operators(WithPrograms):
         flows = {kind: f"({kind} (l :k) (r :k) {pair})" for kind in ["join", "left-join", "right-join", "full-join"]}
         flows |= {"semi": "(semi-join (l :k) (r :k))", "anti": "(anti-join (l :k) (r :k))", "merged": "(full-join (l :k) (r :k))"}
         flows |= {"both": "(anti-join (l [:k :v]) (r [:k :v]))", "some": "(join (l :k) (r :k) (lambda (a b) (when (= (get b :b) 2) a)))"}
-        left = [{"k": 1, "a": 1, "v": "x"}, {"k": "1", "a": 2}, {"k": None, "a": 3}, {"k": 5, "a": 4}]
+        left = [{"k": 1, "a": 1, "v": "x"}, {"k": "one", "a": 2}, {"k": None, "a": 3}, {"k": 5, "a": 4}]
         right = [{"k": 1.0, "b": 1, "v": "x"}, {"k": 1, "b": 2, "v": "y"}, {"b": 3}, {"k": 5, "b": 4}]
         inner, only_left, only_right = [[1, 1], [1, 2], [4, 4]], [[2, None], [3, None]], [[None, 3]]
         expected = {
@@ -296,7 +296,7 @@ class Fields(WithPrograms):
         users = f"""(source users (distributed-files "users.csv" :format 'csv :header true {types}))"""
         return self.program(f"{users} {clauses}", orders=self.ORDERS)
 
-    def test_a_misspelled_field_causes_a_warning(self):
+    def test_a_misspelled_field_is_an_error(self):
         join = "(left-join (orders :user) (users :id))"
         for flow, expected in [
             ("(join (orders :usr) (users :id))", "'orders.jsonl' has a field 'usr'"),
@@ -308,7 +308,7 @@ class Fields(WithPrograms):
             (f"{join} (group-by :country (aggregate :total (count))) (sort :cents)", "Their fields are country, total"),
             ("(join (orders :user) (users :id) (lambda (a b) (get b :contry)))", "has a field 'contry'"),
         ]:
-            self.assertIn(expected, self.weir("run", self.with_users(f"(flow r {flow}) (sink r (stdout))")).stderr)
+            self.assertIn(expected, self.weir("run", self.with_users(f"(flow r {flow}) (sink r (stdout))"), code=2).stderr)
 
     def test_correct_fields_cause_no_warning(self):
         flow = """(left-join (orders :user) (users :id)) (filter (lambda (r) (not (get r :void nil)))) (sort :note)
@@ -316,8 +316,8 @@ class Fields(WithPrograms):
             (map (lambda (r) {:new (get r :n)})) (sort :new)"""
         self.assertNotIn("warning", self.weir("run", self.with_users(f"(flow r {flow}) (sink r (stdout))")).stderr)
 
-    def test_a_join_of_text_with_numbers_causes_a_warning(self):
-        done = self.weir("run", self.with_users("(flow r (join (orders :user) (users :id))) (sink r (stdout))", types=""))
+    def test_a_join_of_text_with_numbers_is_an_error(self):
+        done = self.weir("run", self.with_users("(flow r (join (orders :user) (users :id))) (sink r (stdout))", types=""), code=2)
         self.assertIn("the right key :id is text and the left key :user is a number", done.stderr)
 
     def test_an_outer_join_is_written_as_csv_with_empty_cells(self):

@@ -90,7 +90,8 @@ struct Collector: ~Copyable {
 ///
 /// It takes less memory than a dictionary, and a cheap hash suffices because programs do not choose addresses.
 private struct CopyTable {
-    private var entries: [(original: Value, copy: Value)] = []
+    /// A copy has the tag and the count of its original, so only the original's address is stored.
+    private var entries: [(address: UInt64, copy: Value)] = []
 
     /// For each slot, zero or the position after its entry.
     private var slots = [UInt32](repeating: 0, count: 64)
@@ -98,25 +99,27 @@ private struct CopyTable {
     subscript(slot: Int) -> Value? { self.slots[slot] == 0 ? nil : self.entries[Int(self.slots[slot]) - 1].copy }
 
     /// Returns the slot that has the value, or the free slot in which it belongs.
-    func slot(of value: Value) -> Int {
+    func slot(of value: Value) -> Int { self.slot(at: value.bits, like: value) }
+
+    private func slot(at address: UInt64, like value: Value) -> Int {
         let mask = self.slots.count - 1
-        let hash: UInt64 = (value.bits ^ (value.meta &* 0xC2B2_AE3D_27D4_EB4F)) &* 0x9E37_79B9_7F4A_7C15
+        let hash: UInt64 = (address ^ (UInt64(value.count) &* 0xC2B2_AE3D_27D4_EB4F)) &* 0x9E37_79B9_7F4A_7C15
         var slot = Int(truncatingIfNeeded: hash >> UInt64(mask.leadingZeroBitCount))
         while self.slots[slot] != 0 {
-            let original = self.entries[Int(self.slots[slot]) - 1].original
-            if original.bits == value.bits, original.meta == value.meta { break }
+            let entry = self.entries[Int(self.slots[slot]) - 1]
+            if entry.address == address, entry.copy.count == value.count, entry.copy.rawTag == value.rawTag { break }
             slot = (slot + 1) & mask
         }
         return slot
     }
 
     mutating func add(_ copy: Value, of original: Value, at slot: Int) {
-        self.entries.append((original, copy))
+        self.entries.append((original.bits, copy))
         self.slots[slot] = UInt32(self.entries.count)
         guard 2 * self.entries.count > self.slots.count else { return }
         self.slots = [UInt32](repeating: 0, count: 2 * self.slots.count)
-        for index in self.entries.indices {
-            self.slots[self.slot(of: self.entries[index].original)] = UInt32(index + 1)
+        for (index, entry) in self.entries.enumerated() {
+            self.slots[self.slot(at: entry.address, like: entry.copy)] = UInt32(index + 1)
         }
     }
 }

@@ -34,7 +34,7 @@ extension String {
         let comparable = candidates.filter { candidate in
             let other = units(candidate)
             return candidate != self && other.filter(\.isNumber) == own.filter(\.isNumber)
-                && (Swift.min(own.count, other.count) > 4 || other.sorted() == own.sorted())
+                && (Swift.max(own.count, other.count) > 4 || other.sorted() == own.sorted())
         }
         return EditDistance.nearest(to: self, among: comparable, limit: own.count > 3 ? 1 : 0, units: units)
     }

@@ -129,10 +129,13 @@ extension FieldCheck {
             options = order.indices.map(DataflowForm.orderOption)
         case .top(let order, let key, let part):
             self.enter(part, of: job)
-            options = order.indices.map(DataflowForm.orderOption) + (0..<(key?.count ?? 0)).map(ProcessorForm.keyOption)
+            let keys = (0..<(key?.count ?? 0)).map(ProcessorForm.keyOption)
+            for option in keys { self.noteKey(self.option(option)) }
+            options = order.indices.map(DataflowForm.orderOption) + keys
         case .distinct(let key, let part):
             self.enter(part, of: job)
             options = (0..<(key?.count ?? 0)).map(ProcessorForm.keyOption)
+            for option in options { self.noteKey(self.option(option)) }
         case .python(let key, let part):
             self.enter(part, of: job)
             for index in 0..<(key?.count ?? 0) { _ = self.shape(ofOption: ProcessorForm.keyOption(index), in: records) }

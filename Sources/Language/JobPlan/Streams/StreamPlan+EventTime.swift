@@ -18,6 +18,9 @@ extension StreamGraph {
         }
     }
 
+    /// Whether every record must have an event time.
+    package var needsTime: Bool { self.dependsOnTime || !self.windows.isEmpty }
+
     /// Whether the results depend on the progress of event time, and not only on the records.
     package var dependsOnTime: Bool {
         self.stages.contains { stage in
