@@ -88,7 +88,8 @@ class CorrectPrograms(WithSales):
         self.assertEqual(self.printed(functions + stream("(process :shop (on-event handle))")), ["north-true"] + ["north-false"] * 2)
 
     def test_a_stream_that_does_not_use_time_needs_none(self):
-        self.assertEqual(self.printed(stream("(filter :cents) (map :cents)", "")), ["1", "3"])
+        text = stream("(filter :cents) (map :cents)", "").replace("'json", "'json :follow true")
+        self.assertEqual(self.printed(text, "--until-idle", "100ms", "--drain"), ["1", "3"])
 
     def test_a_window_can_have_a_negative_offset(self):
         [row] = self.results(stream(window(":shop", size='"1 d" :offset "-8 h"')))
