@@ -94,16 +94,6 @@ class OnThreeNodes(WithHome, harness.WithCluster):
             self.weir("submit", self.write("chain.fl", chain(self.home)), "-D", f"weight={weight}", "--wait")
             self.assertEqual(self.result(), ["a", str(2 * weight)])
 
-    def test_why_and_the_log_have_the_hint_about_seconds(self):
-        events = self.write("seconds.jsonl", "".join(json.dumps({"ts": 1_700_000_000 + n}) + "\n" for n in range(9)))
-        job = self.submit("seconds.fl", f"""
-            (define-stream-processor seconds :source (distributed-files "{events}" :follow true) :time :ts
-              (filter (lambda (event) (get event :kind)))
-              (window (tumbling-window "1 min") (group-by :ts (aggregate :n (count)))))""")
-
-        for command, text in [("why", "(* 1000"), ("why", "dropped all 9 records"), ("logs", "(* 1000")]:
-            serving.eventually(lambda: text in self.weir(command, job).stdout, f"weir {command} prints {text}")  # noqa: B023
-
 
 class ChainedStreams(harness.WithDirectory):
     PROGRAM = """

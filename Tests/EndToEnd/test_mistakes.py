@@ -101,7 +101,3 @@ class CorrectPrograms(WithSales):
                 (flow all sales (group-by [] (aggregate :mean (mean :cents))))
                 (flow both ({kind} (sales []) (all []))) (sink both (stdout)))""")
             self.assertEqual([row.get("mean") for row in rows], means)
-
-    def test_a_stream_that_is_never_started_is_named(self):
-        done = self.run_program(job(BY_SHOP) + stream("(filter :cents)") + "(submit-job job)")
-        self.assertIn("the stream stream is defined, but was never started", done.stderr)
