@@ -149,13 +149,17 @@ class LocalRuns(harness.WithDirectory):
 
         self.assertIn("window loses max of :name, and gains sum of :km, which is null in windows that are already open", log)
 
-    def test_other_code_that_changes_at_the_same_time_is_reported(self):
-        for program, steps in (TUMBLING, "(map (lambda (r) (assoc r :km 1)))"), (TUMBLE, "WHERE km > 0"):
-            with self.subTest(steps):
-                file, _, text = program
-                self.resume(file, text(["n"]), [trip(1, "Oslo")], folder=self.folder / file)
+    def test_a_step_that_changes_at_the_same_time_is_refused(self):
+        file, _, text = TUMBLING
+        self.resume(file, text(["n"]), [trip(1, "Oslo")])
 
-                self.assertIn("mixes keys or values", self.resume(file, text(["n", "km"], steps), [], folder=self.folder / file))
+        self.assertIn("mixes keys or values", self.resume(file, text(["n", "km"], "(map (lambda (r) (assoc r :km 1)))"), [], code=1))
+
+    def test_a_filter_that_changes_at_the_same_time_is_accepted(self):
+        file, _, text = TUMBLE
+        self.resume(file, text(["n"]), [trip(1, "Oslo")])
+
+        self.assertIn("resumes with a changed program", self.resume(file, text(["n", "km"], "WHERE km > 0"), []))
 
     def test_a_reduce_function_cannot_change_its_aggregates(self):
         job = f"""(define-streaming-job job :input {SOURCE} :output {SINK} :time :at :window (tumbling-window "1 min")
@@ -177,23 +181,24 @@ class LocalRuns(harness.WithDirectory):
 
                 self.assertIn("or feeds another aggregate", self.resume(file, after, [], folder=self.folder / file, code=1))
 
-    def test_a_field_that_gets_another_aggregate_is_reported_to_a_later_window(self):
+    def test_a_field_that_gets_another_aggregate_is_refused_before_a_later_window(self):
         job = f"""(define-dataflow job (source trips {SOURCE} :time :at)
                     (flow minutes trips (window (tumbling-window "1 min") (group-by :city (aggregate :%s (sum :km) :%s (sum :id)))))
                     (flow hours minutes (window (tumbling-window "1 h") (group-by :city (aggregate :n (sum :a))))) (sink hours {SINK}))"""
         self.resume("job.fl", job % ("a", "b"), [trip(1, "Oslo"), trip(70, "Oslo")])
 
-        self.assertRegex(self.resume("job.fl", job % ("b", "a"), []), r"the field :a of minutes/window.* hours/window\(city\) mixes")
+        self.assertRegex(self.resume("job.fl", job % ("b", "a"), [], code=1), r"the field :a of minutes/window.* hours/window\(city\) mixes")
 
-    def test_a_changed_body_of_a_function_is_reported(self):
+    def test_a_changed_body_of_a_function_is_refused_unless_it_only_filters(self):
         file, _, text = TUMBLE
         function = "CREATE FUNCTION scaled(km BIGINT) RETURNS BIGINT LANGUAGE fluent AS $$(lambda (km) (* km %s))$$;"
-        for name, job in ("call", text(["km"]).replace("sum(km)", "sum(scaled(km))")), ("filter", text(["n"], "WHERE scaled(km) > 0")):
+        for name, job, code, message in (("call", text(["km"]).replace("sum(km)", "sum(scaled(km))"), 1, "the function scaled changed"),
+                                         ("filter", text(["n"], "WHERE scaled(km) > 0"), 0, "resumes with a changed program")):
             with self.subTest(name):
                 self.resume(file, function % "1" + job, [trip(1, "Oslo")], folder=self.folder / name)
 
-                self.assertNotIn("mixes", self.resume(file, function % "; a comment\n1" + job, [], folder=self.folder / name))
-                self.assertIn("the function scaled changed", self.resume(file, function % "2" + job, [], folder=self.folder / name))
+                self.assertNotIn("scaled", self.resume(file, function % "; a comment\n1" + job, [], folder=self.folder / name))
+                self.assertIn(message, self.resume(file, function % "2" + job, [], folder=self.folder / name, code=code))
 
     def test_a_new_aggregate_of_the_stored_rows_of_a_session_is_complete(self):
         file, _, text = query("session(trips PARTITION BY city, ts, INTERVAL '12 s')")
@@ -204,14 +209,14 @@ class LocalRuns(harness.WithDirectory):
         self.assertEqual([row["mean"] for row in results(self.folder)], [3])
         self.assertNotIn("null", log)
 
-    def test_a_new_consumer_of_earlier_gaps_is_reported(self):
+    def test_a_new_consumer_of_earlier_gaps_is_refused(self):
         file, _, text = PROGRAMS["dataflow"]
         hours = """(flow hours sums (window (tumbling-window "1 h") (group-by :city (aggregate :km (sum :km)))))
                    (sink hours (stdout)) (sink sums"""
         self.resume(file, text(["n"]), [trip(1, "Oslo")])
         self.resume(file, text(["n", "km"]), [])
 
-        self.assertIn("partial for any window", self.resume(file, text(["n", "km"]).replace("(sink sums", hours), []))
+        self.assertIn("partial for any window", self.resume(file, text(["n", "km"]).replace("(sink sums", hours), [], code=1))
 
     def test_a_filter_after_a_new_aggregate_is_reported(self):
         file, _, text = TUMBLE
@@ -320,7 +325,7 @@ class Replacement(harness.WithCluster):
         before, after = (re.sub(r"(?<=')(in.jsonl|out)(?=')", rf"{folder}/\1", TUMBLE[2](["n"], f"WHERE km > {km}")) for km in (1, 2))
         self.submit("filter.sql", before)
 
-        self.assertIn("mixes keys or values", self.weir("check", self.write("filter.sql", after)).stdout)
+        self.assertIn("applies only to later records", self.weir("check", self.write("filter.sql", after)).stdout)
 
     def test_three_workers_keep_the_gaps_of_a_stream_when_they_are_killed(self):
         self.replace_and_kill(TUMBLING)

@@ -210,7 +210,7 @@ class Tables(Base):
             FOLLOWED + table("s") + table("t") + "INSERT INTO t SELECT k, v, name FROM f JOIN s USING (k)",
             """(define names (table (postgres-table "s") :key :k)) (define-stream-processor copy
                :source (distributed-files "in.jsonl" :follow true) :time :k :sink (postgres-table "t") (enrich names :on :k))"""], 1):
-            self.start(text, "--processes", "2")
+            self.start(text, "--processes", "2", "--from-start")
             self.expect("t", ["1|5|one"] * count)
         eventually(lambda: not pg.sql("SELECT 1 FROM pg_stat_activity WHERE state = 'idle in transaction'"), "no snapshot remains")
 

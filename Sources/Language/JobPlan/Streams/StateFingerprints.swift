@@ -114,7 +114,8 @@ struct StateFingerprints {
         let bodies = closures.map { Self.text(of: $0.lambda) }
         let isFunction = if case .function = value { true } else { false }
         let text = ((isFunction ? [] : [value.sourceText]) + bodies).joined(separator: " ")
-        self.texts[(isFunction ? CodeFingerprint.functionPrefix : "the value ") + name, default: []].insert(text)
+        let prefix: String = isFunction ? CodeFingerprint.functionPrefix : CodeFingerprint.valuePrefix
+        self.texts[prefix + name, default: []].insert(text)
         for closure in closures where self.seen.insert(closure).inserted { self.pending.append((closure, globals)) }
     }
 
@@ -160,6 +161,7 @@ package enum CodeFingerprint {
 
     package static let parameterPrefix: String = "the parameter "
     package static let functionPrefix: String = "the function "
+    static let valuePrefix: String = "the value "
 
     /// The name that replaces an operator's ID for the hash of the whole program, and the name of that hash.
     package static let program = "(program)"
@@ -206,7 +208,10 @@ extension StreamPlan {
             guard let grouping = inputs.grouping else { continue }
             code[CodeFingerprint.steps] = StateFingerprints.code(of: grouping)
             code[CodeFingerprint.captures] = StateFingerprints.reachedCaptures(of: grouping)
-            self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(dependencies) { $1 }
+            // An aggregate that captures other values is another aggregate.
+            let own = Set(inputs.functions.flatMap(\.lambda.captured).map { CodeFingerprint.valuePrefix + $0.name })
+            let shared: [String: UInt64] = dependencies.filter { !own.contains($0.key) }
+            self.fingerprints[CodeFingerprint.grouping(id)] = code.merging(shared) { $1 }
         }
         for stage in self.graph.stages {
             guard let id = stage.operatorID, case .process = stage.keyed?.operation else { continue }
