@@ -123,7 +123,7 @@ package struct FileTotals: Hashable, Sendable {
 /// What a job does about the nodes that are down when it lists its files.
 package enum AbsentNodeRule: Hashable, Sendable {
     case proceed
-    /// The job starts with a warning, because an earlier run found none of its files on the nodes.
+    /// The job starts with a warning, because the evidence is that the nodes have no files of their own.
     case warn(String)
     /// The job starts with a warning, because the user accepts partial input.
     case omit(String)
@@ -135,7 +135,7 @@ package enum AbsentNodeRule: Hashable, Sendable {
         case shared
         /// At least two nodes have files, and not the same ones.
         case spread
-        /// An earlier run has listed them, and has recorded which nodes had any.
+        /// An earlier run has recorded which nodes had any, or several nodes have copies of all of them.
         case recorded
         case unknown
     }

@@ -33,8 +33,10 @@ extension ClusterFiles {
                 Self.haveOneView(survey, roster) && !selection.isPerNode
                 ? nil : try search.run(outputs: outputs, local: local)
             if files != nil { try self.checkIsWanted() }
-            let evidence: AbsentNodeRule.Evidence =
+            var evidence: AbsentNodeRule.Evidence =
                 survey.isEvidentlyShared || search.isOwnOutput ? .shared : files?.isSpread == true ? .spread : .unknown
+            // No run records files that every node has, so a restart must recognise them by their copies.
+            if evidence == .unknown, (files?.sites.first?.count ?? 0) > 1 { evidence = .recorded }
             if let reason = try self.judge(selection, absent: search.absent, roster, evidence, noting: note) {
                 try self.wait(reason)
                 continue
