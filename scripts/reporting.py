@@ -25,6 +25,7 @@ NO_SUITES = "the folder of outside test suites (SUITES) does not exist"
 NO_NAMESPACES = "network namespaces are not permitted"
 UNAVAILABLE = {
     NO_SUITES, NO_NAMESPACES, "only root may mount", "root may read everything", "a CPU quota prevents the pinning of threads",
+    "only root can connect as another user",
 }
 
 

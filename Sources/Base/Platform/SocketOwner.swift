@@ -32,7 +32,7 @@ enum SocketOwner {
         }
     }
 
-    /// `SOCK_DIAG_BY_FAMILY`, and the places of fields in its reply. Source: sock_diag(7).
+    /// The request `SOCK_DIAG_BY_FAMILY` of sock_diag(7), and the places of fields in its reply.
     private static let messageType: UInt16 = 20
     private static let portsOffset = 20
     private static let userOffset = 80

@@ -331,7 +331,7 @@ struct NodeCommand: ToolCommand {
         for warning in access.warnings { console.note("warning: \(warning)") }
         configuration.view.voterCount = self.voters
         let log: @Sendable (String) -> Void = {
-            console.note("\(Timestamp.text(SystemWallClock().millisecondsSince1970))  \($0)")
+            console.note(PlainText.logEntry($0))
         }
         access.log = log
         var runtime = Self.runtime

@@ -15,7 +15,7 @@ struct SQLProcessCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         do {
             try SQLHost.run(NodeCommand.runtime) {
-                console.note("\(Timestamp.text(SystemWallClock().millisecondsSince1970))  \($0)")
+                console.note(PlainText.logEntry($0))
             }
         } catch {
             console.note("error: \(error); only a node can start this command")
