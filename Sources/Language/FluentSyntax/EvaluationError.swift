@@ -150,7 +150,7 @@ extension EvaluationError.Code {
         case .noMatch:
             "no clause of this match expression applies to the value; add a catch-all clause with the pattern _"
         case .thrown(let value):
-            "uncaught throw: \(value)"
+            "uncaught throw: \(value.escapingControls())"
         case .undefined(let name):
             "\(name) is used before it is defined; move its definition above the form or job that uses it"
         case .stepLimit(let limit):

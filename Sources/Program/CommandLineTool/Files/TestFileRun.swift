@@ -68,8 +68,10 @@ struct TestFileRun {
     }
 
     private static func show(_ result: TestResult, _ console: Console) {
-        console.write("\(result.problems.isEmpty ? "ok    " : "FAILED") \(result.file.name): \(result.name)")
-        for line in result.lines { console.write("  " + line) }
+        console.write(
+            "\(result.problems.isEmpty ? "ok    " : "FAILED") \(PlainText.line("\(result.file.name): \(result.name)"))"
+        )
+        for line in result.lines { console.write("  " + PlainText.lines(line)) }
         console.flush()
     }
 
