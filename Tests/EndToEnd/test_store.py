@@ -34,14 +34,15 @@ class Deadlines(harness.WithDirectory):
 
 
 class NamedTimers(harness.WithDirectory):
-    def check(self, clauses, messages, expected, more=""):
+    def check(self, clauses, messages, expected, more="", code=0):
         for durable in ("true", "false"):
             with self.subTest(durable=durable):
                 program = f"""
                     (define-distributed-actor a :placement 'singleton :durable {durable}
                       (receive ((ring text) (println text)) {clauses}))
                     {more} {" ".join(f"(! (actor a) {message})" for message in messages)}"""
-                self.assertEqual(self.printed(program), expected)
+                done = self.run_program(program)
+                self.assertEqual((done.returncode, done.stdout.splitlines()), (code, expected), done.stderr)
 
     def test_a_timer_replaces_the_one_with_the_same_name(self):
         self.check('((set) (send-after "1 h" (self) (ring "old") :name :t) (send-after 1 (self) (ring "new") :name :t))',
@@ -57,7 +58,7 @@ class NamedTimers(harness.WithDirectory):
 
     def test_a_clause_that_fails_cancels_nothing(self):
         self.check("""((set) (! (self) (clear)) (send-after 1 (self) (ring "kept") :name :t))
-                      ((clear) (cancel-timer :t) (throw "no"))""", ["(set)"], ["kept"])
+                      ((clear) (cancel-timer :t) (throw "no"))""", ["(set)"], ["kept"], code=1)
 
     def test_stopping_cancels_timers(self):
         self.check('((set) (send-after "1 h" (self) (ring "late") :name :t)) ((end) (stop))', ["(set)", "(end)"], [])
@@ -74,6 +75,25 @@ class NamedTimers(harness.WithDirectory):
 
 
 class Actors(harness.WithDirectory):
+    def test_an_unhandled_dead_letter_fails_only_its_own_run(self):
+        actor = "(define-distributed-actor a :placement 'singleton :state 0 (receive ((add n) (become (+ state n)))))"
+
+        codes = [self.run_program(f"{actor} (! (actor a) (add {amount}))", "--state", "letters").returncode for amount in ['"x"', 1]]
+
+        self.assertEqual(codes, [1, 0])
+
+    def test_a_renamed_type_or_file_does_not_start_with_empty_actors(self):
+        def run(file, name, *options):
+            text = f"(define-distributed-actor {name} :placement 'singleton (receive ((go) (become 1)))) (! (actor {name}) (go))"
+            return subprocess.run([harness.WEIR, "run", self.write(file, text), "--state", self.directory / "renamed", *options],
+                                  capture_output=True, text=True, timeout=WAIT_SECONDS)
+
+        self.assertEqual(run("old.fl", "a").returncode, 0)
+
+        self.assertIn("no longer defines", run("old.fl", "b").stderr)
+        self.assertIn("belong to old.fl", run("new.fl", "a").stderr)
+        self.assertEqual([run("new.fl", "a", *options).returncode for options in (["--allow-drop"], [])], [0, 0])
+
     def test_only_a_reset_erases_committed_state(self):
         for verdict, expected in [("restart", "5"), ("stop", "5"), ("escalate", "5"), ("reset", "0")]:
             done = self.run_program(f"""

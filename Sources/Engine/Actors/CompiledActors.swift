@@ -11,7 +11,7 @@ package final class CompiledActors: Sendable {
 
     /// The names of the invariants in order of definition.
     package let invariants: [String]
-    let supervisors: [ActorSupervisor]
+    package let supervisors: [ActorSupervisor]
 
     /// The failure handler of each supervisor, or nil if the supervisor always restarts.
     let judges: [FunctionIndex?]

@@ -3,6 +3,7 @@ import ConnectorKit
 import FluentSyntax
 import JobExecution
 import JobPlan
+import Locks
 import Platform
 import ProgramRuntime
 import QueryExecution
@@ -253,13 +254,22 @@ struct RunnableProgram {
 
     /// Returns a program whose jobs run in this process.
     static func local(_ file: CheckedFile, options: RunOptions, observer: any RunObserver) -> RunnableProgram {
+        final class Report: Sendable { let problem = Mutex<String?>(nil) }
+        let report = Report()
+        var options = options
+        options.reportDeadLetters = { text in report.problem.withLock { $0 = text } }
         let program = LocalProgram(
             file.program,
             connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters)),
             options: options,
             observer: observer
         )
-        return RunnableProgram(run: program.run, cancel: program.cancel)
+        let run = { () -> RunOutcome in
+            let outcome = program.run()
+            guard case .finished = outcome, let problem = report.problem.withLock({ $0 }) else { return outcome }
+            return .failed(problem)
+        }
+        return RunnableProgram(run: run, cancel: program.cancel)
     }
 }
 

@@ -99,6 +99,9 @@ package struct RunOptions: Sendable {
     /// This applies only if the program is not itself a cluster job.
     package var replacesActors = false
 
+    /// A function that receives the reason if the actors in this process end with unhandled dead letters.
+    package var reportDeadLetters: (@Sendable (String) -> Void)?
+
     /// The single job to run, or nil to run the whole program.
     package var only: SubmittedJob?
 

@@ -49,6 +49,7 @@ struct ActorPublication {
     func publish(
         _ program: ActorProgram,
         for cluster: ClusterActors,
+        claiming names: Set<String>? = nil,
         serving: ServingNodeService? = nil
     ) throws(EvaluationError.Code) {
         var program = program
@@ -64,6 +65,9 @@ struct ActorPublication {
             let row = try self.calls.row(self.key)
             if let known = row.flatMap({ try? ActorProgram($0.value) }) {
                 if known.job == cluster.job, known.includes(program) { return }
+                if known.job != cluster.job, let names, cluster.replace != nil, cluster.isOpen(known.job) {
+                    try self.checkClaims(of: program, after: known, names)
+                }
                 if known.job != cluster.job { try self.succeed(known, with: program, cluster, serving) }
             }
             let transaction = DataTransaction(
@@ -91,6 +95,28 @@ struct ActorPublication {
             throw .host(
                 message:
                     "the service \(name) is already defined by \(owner) (\(job)); cancel that job, or choose another name"
+            )
+        }
+    }
+
+    /// Throws if a replacement seems to rename a type, whose actors would then start without their stored states.
+    private func checkClaims(
+        of new: ActorProgram,
+        after old: ActorProgram,
+        _ names: Set<String>
+    ) throws(EvaluationError.Code) {
+        guard
+            let added = new.outlines.first(where: { type in
+                type.isDurable && !old.outlines.contains { $0.name == type.name }
+            })
+        else { return }
+        for type in old.outlines
+        where !names.contains(type.name) && !new.outlines.contains(where: { $0.name == type.name }) {
+            guard try self.newestState(of: type.name) != nil else { continue }
+            throw .host(
+                message: "the cluster has actors of the type \(type.name), which \(self.name) no longer defines, and "
+                    + "\(added.name) is new; restore the name, or cancel \(JobName.text(of: old.job)) first to start "
+                    + "with empty actors"
             )
         }
     }

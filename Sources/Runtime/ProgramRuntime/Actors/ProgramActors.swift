@@ -25,6 +25,9 @@ final class ProgramActors: Sendable {
         var system: ActorSystem?
         var types: [ActorType] = []
 
+        /// The types whose failures the program has chosen to handle.
+        var supervised: Set<String> = []
+
         /// The ID of the cluster job that runs the actors, which the program either submitted or found already running.
         var job: String?
 
@@ -33,6 +36,9 @@ final class ProgramActors: Sendable {
 
         /// The number of times that ``system`` has received new definitions.
         var revision: Int64 = 0
+
+        /// The version of the store when ``system`` started, after which all dead letters belong to this run.
+        var firstVersion: UInt64 = 0
     }
 
     /// The program name that forms part of each actor's address.
@@ -82,6 +88,9 @@ final class ProgramActors: Sendable {
         let client = try self.client(in: context)
         let system = self.running.withLock { running in
             running.types = actors.types
+            running.supervised = Set(
+                actors.supervisors.flatMap(\.children) + actors.types.filter { $0.supervisor != nil }.map(\.name)
+            )
             return running.system
         }
         if let system { return try self.run(actors, in: system, for: client, in: context) }
@@ -89,6 +98,7 @@ final class ProgramActors: Sendable {
             return log.use(actors, of: self.program, limits: Self.limits(in: context))
         }
         if case .process = context.options.actors, context.hasOwnData || context.membership.access == nil {
+            try self.checkClaims(of: actors.types, in: client.writer.log, context)
             return try self.run(
                 actors,
                 in: self.startSystem(on: client.writer.log, in: context),
@@ -105,6 +115,30 @@ final class ProgramActors: Sendable {
             limits: Self.limits(in: context)
         )
         try self.publish(program, in: context)
+    }
+
+    /// Refuses to start with empty actors if their stored states have another file name or type name.
+    private func checkClaims(of types: [ActorType], in log: any DataLog, _ context: ProgramContext) throws {
+        guard context.data.directory != nil, !context.options.streaming.allowsDrop else { return }
+        let (program, claimed) = (self.program, context.program.definedNames)
+        let durable = types.filter(\.isDurable).map(\.name)
+        let problem = log.inspect { ActorClaims(of: program, in: $0).problem(starting: durable, claimed: claimed) }
+        if let problem = problem ?? nil {
+            throw EvaluationError.Code.host(message: problem + ", or add --allow-drop to start with empty actors")
+        }
+    }
+
+    /// Returns the reason for failing a run whose actors have left dead letters that no supervisor was there to handle.
+    private func deadLetterProblem(_ context: ProgramContext) -> String? {
+        let running = self.running.withLock { $0 }
+        guard running.system != nil, context.hasOwnData, let log = running.client?.writer.log else { return nil }
+        let (program, version, supervised) = (self.program, running.firstVersion, running.supervised)
+        let letters = log.inspect { DeadLetter.all(of: program, after: version, in: $0) } ?? []
+        let unhandled = letters.filter { !supervised.contains($0.actor.type) }
+        guard let first = unhandled.first else { return nil }
+        let count = unhandled.count == 1 ? "1 message was" : "\(unhandled.count) messages were"
+        return "\(count) not handled, first by \(first.actor.type): \(first.reason); correct the message or the "
+            + "clause, catch the error, or give the actor a supervisor"
     }
 
     private func run(
@@ -132,7 +166,12 @@ final class ProgramActors: Sendable {
     func publish(_ program: ActorProgram, in context: ProgramContext) throws {
         let publication = try ActorPublication(self.program, by: context.calls(try self.client(in: context).writer))
         if case .cluster(let cluster) = context.options.actors {
-            try publication.publish(program, for: cluster, serving: context.options.serving)
+            try publication.publish(
+                program,
+                for: cluster,
+                claiming: context.program.definedNames,
+                serving: context.options.serving
+            )
             try context.services.waitUntilStarted(
                 program.services,
                 job: cluster.job,
@@ -178,6 +217,7 @@ final class ProgramActors: Sendable {
         actorContext.eventual = try context.eventualStoreForActors()
         actorContext.directory = context.data.directory
         actorContext.environment = context.services.services(in: context)
+        let version = log.inspect { $0.changes.newest } ?? 0
         let system = try ActorSystem(
             program: self.program,
             log: log,
@@ -185,7 +225,7 @@ final class ProgramActors: Sendable {
             limits: Self.limits(in: context),
             context: actorContext
         )
-        self.running.withLock { ($0.system, $0.isHosting) = (system, true) }
+        self.running.withLock { ($0.system, $0.isHosting, $0.firstVersion) = (system, true, version) }
         return system
     }
 
@@ -219,6 +259,9 @@ final class ProgramActors: Sendable {
             let pause = Wakeup()
             while !context.wasCancelled { pause.wait(milliseconds: Self.pollMilliseconds) }
         default: try? client.waitUntilIdle(by: context.calls(client.writer))  // Throws only if cancelled.
+        }
+        if let report = context.options.reportDeadLetters, let problem = self.deadLetterProblem(context) {
+            report(problem)
         }
     }
 

@@ -1,4 +1,4 @@
-internal import DataCore
+package import DataCore
 package import Engine
 internal import WireFormat
 
@@ -23,6 +23,12 @@ package struct DeadLetter: Hashable, Sendable {
     }
 
     package static func space(of program: String) -> String { self.spacePrefix + program }
+
+    /// Returns a program's dead letters that were stored after a version of the store, oldest first.
+    package static func all(of program: String, after version: UInt64, in store: DataStore) -> [DeadLetter] {
+        let rows = store.keys(in: self.space(of: program), prefix: []).sorted().compactMap { store[$0] }
+        return rows.filter { $0.version > version }.compactMap { DeadLetter($0.value) }
+    }
 
     /// Returns the operation that stores the dead letter.
     ///
