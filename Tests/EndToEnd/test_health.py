@@ -56,7 +56,8 @@ class Health(WithHealth):
 
         self.lines("clicks-1", *events(1, 1))
 
-        self.assert_reported("minutes", "late-records", "2 records were dropped as late")
+        self.until(lambda: "2 records were dropped" in str(self.warnings(self.status("minutes", "job"), "late-records")), "a note")
+        self.assertNotIn("dropped as late", self.notices("TABLE minutes"))
         self.assert_reported("minutes", "mismatch", "has the field v")
         self.assertEqual(self.status("minutes", "health"), "unhealthy")
         self.until(lambda: self.status("minutes", "late_records") == "2", "the count is committed")

@@ -143,7 +143,7 @@ class RecordCounts(harness.WithDirectory):
                                          {"received": 4, "filtered": 2, "expired": 2, "emitted": 2}])
         resumed = subprocess.run([harness.WEIR, "run", "job.fl", *STATE, "--until-idle", "200ms"],
                                  cwd=folder, capture_output=True, text=True)
-        self.assertIn("unhealthy: 0 late records and 1 rejected record, including earlier runs", resumed.stderr)
+        self.assertIn(" healthy: 0 late records and 1 rejected record, including earlier runs", resumed.stderr)
 
     def test_an_aggregated_session_is_one_result(self):
         query = "SELECT count(*) FROM session(a PARTITION BY k, ts, INTERVAL '5 s') GROUP BY k, window_start, window_end"
@@ -188,9 +188,9 @@ class JobHealth(harness.WithCluster):
 
         append(self.directory, "late_b", [(1, 1)] * 3)
 
-        serving.eventually(lambda: reason in self.job(job)["health"].get("reason", ""), "the records are late")
-        self.assert_unhealthy(job)
-        for command in [["jobs"], ["job", job], ["why", "late.sql"]]:
+        serving.eventually(lambda: reason in str(self.job(job)["health"]["warnings"]), "the records are late")
+        self.assertEqual([warning["severity"] for warning in self.job(job)["health"]["warnings"] if reason in warning["text"]], ["note"])
+        for command in [["job", job], ["why", "late.sql"]]:
             self.assertIn(reason, self.weir(*command).stdout)
         self.assertRegex(self.weir("why", job).stdout, r"(?s)largest jump[^;]*late_b.jsonl.* at 2023-11-14")
         self.assertIn("has started to drop late records", self.weir("logs", job).stdout)
@@ -201,7 +201,7 @@ class JobHealth(harness.WithCluster):
         serving.eventually(lambda: (s := self.stream(job)).get("restoredCheckpoint") and s["state"] == "running", "the stream resumes")
         self.assertEqual(counts(self.job(job)["progress"]["graphs"][0])[2], {"received": 7, "late": 3, "emitted": 2})
         self.cancel(job)
-        self.assertIn(reason, self.weir("jobs").stdout)
+        self.assertIn(reason, str(self.job(job)["health"]["warnings"]))
 
     def test_a_broker_outage_is_attributed_to_the_source_or_the_sink(self):
         append(self.directory, "events", [(1, 0)])

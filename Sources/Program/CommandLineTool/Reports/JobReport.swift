@@ -32,7 +32,9 @@ struct JobReport: Sendable {
         let resident = Quantity.memory(self.usage.residentBytesPeak)
         let anonymous = Quantity.memory(self.usage.anonymousBytesPeak)
         lines.append(self.row("memory", "peak \(resident) resident, \(anonymous) of it anonymous"))
-        if summary.state != .failed, summary.health.hasProblem { lines.append(self.row("health", self.health)) }
+        if summary.state != .failed, summary.health.hasProblem || self.hasEarlierLosses {
+            lines.append(self.row("health", self.health))
+        }
         if let stream = summary.stream { lines += self.rows(of: stream) }
         if summary.spilledRuns > 0 { lines.append(self.row("spilled", self.spilled)) }
         for (index, counter) in Self.lines(of: summary.counters).enumerated() {
@@ -47,12 +49,15 @@ struct JobReport: Sendable {
         counters.sorted { $0.key < $1.key }.map { "\(PlainText.line($0.key)): \(Quantity.exact($0.value))" }
     }
 
+    private var hasEarlierLosses: Bool {
+        guard let status = self.summary.stream?.status else { return false }
+        return status.totals.late > status.lateRecords ?? 0 || status.totals.rejected > self.summary.rejectedRecords
+    }
+
     /// The verdict, together with any losses of earlier runs, which no other row or warning has reported.
     private var health: String {
         let verdict = self.summary.health.status.rawValue
-        guard let status = self.summary.stream?.status,
-            status.totals.late > status.lateRecords ?? 0 || status.totals.rejected > self.summary.rejectedRecords
-        else { return verdict }
+        guard let status = self.summary.stream?.status, self.hasEarlierLosses else { return verdict }
         return "\(verdict): \(Self.counted(status.totals.late, "late record")) and "
             + "\(Self.counted(status.totals.rejected, "rejected record")), including earlier runs"
     }

@@ -13,6 +13,7 @@ final class NormaliseOperator: ExpiringOperator {
     private let stored: StoredColumns?
     private let unchanged: UnchangedValues?
     private let isVersioned: Bool
+    private let expires: Bool
     private let context: StreamContext
     private var keys: StreamKeys
     private var encoded = ByteRows()
@@ -27,7 +28,7 @@ final class NormaliseOperator: ExpiringOperator {
         self.state = OperatorState(context, timeToLive: stage.timeToLive)
         self.types = types
         self.unchanged = stage.unchanged
-        self.isVersioned = stage.isVersioned
+        (self.isVersioned, self.expires) = (stage.isVersioned, stage.timeToLive != nil)
         self.context = context
         self.keys = StreamKeys(keys, of: types)
         self.stored = replaces ? StoredColumns(types, keys: keys, needed: all) : nil
@@ -109,7 +110,8 @@ final class NormaliseOperator: ExpiringOperator {
                 if isDeletion { try state.remove(key, .empty) } else { try state.put(key, .empty, new) }
                 if isDeletion || isUnchanged { continue }
             } else if isDeletion {
-                state.counters.counts[.unknownRetractions] += 1
+                // Compaction and repeated deletions leave tombstones of absent keys, which lose nothing.
+                if self.expires { state.counters.counts[.unknownRetractions] += 1 }
                 continue
             } else {
                 try state.put(key, .empty, new)

@@ -90,7 +90,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .noProblems: .none
         case .starting, .spilling, .serial, .saturated, .fewSplits, .slowFunction: .note
         case .uneven, .slowInput, .retrying: .warning
-        case .rejectedRecords: .problem
+        case .rejectedRecords: .note
         }
     }
 

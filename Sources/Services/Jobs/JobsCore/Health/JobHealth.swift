@@ -7,7 +7,7 @@ package struct JobHealth: Hashable, Sendable, Codable {
         case unknown
         /// The job is slow or behind, or its input is in doubt.
         case degraded
-        /// The job has dropped records, may have wrong results, or cannot make progress.
+        /// The job has dropped records without a policy, may have wrong results, or cannot make progress.
         case unhealthy
 
         fileprivate var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }

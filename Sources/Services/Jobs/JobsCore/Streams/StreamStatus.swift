@@ -29,6 +29,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// A description of the sources of the late records and of the possible remedies.
     package var lateCause: String?
 
+    /// 1 if all late records were dropped under a policy that the program has chosen.
+    package var latePolicy: Int64?
+
     /// The reason why the last checkpoint was abandoned, if none has completed since.
     package var checkpointProblem: String?
 
@@ -213,6 +216,7 @@ package struct StreamStatus: Hashable, Sendable {
             ("silent-count", \.silentCount), ("split-silence", \.splitSilence),
             ("waiting-keys", \.waitingKeys), ("closing-time", \.closingTime),
             ("source-pressure", \.sourcePressure), ("window-pressure", \.windowPressure),
+            ("late-policy", \.latePolicy),
             ("late-records", \.lateRecords), ("rejected-records", \.rejectedRecords), ("checkpoint", \.checkpoint),
             ("checkpoint-age", \.checkpointAge), ("checkpoint-milliseconds", \.checkpointMilliseconds),
             ("checkpoint-bytes", \.checkpointBytes), ("checkpoint-interval", \.checkpointInterval),

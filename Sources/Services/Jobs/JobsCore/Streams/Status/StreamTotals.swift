@@ -122,6 +122,22 @@ package struct StreamTotals {
 
     // MARK: Late records
 
+    /// Whether there are late records, and the program has chosen the watermark or the policy that dropped them all.
+    package var areLateByChoice: Bool {
+        let names = Set(self.totals.flatMap { $0.late.keys.joined() })
+        let hasPolicy = self.graph.windows.contains { $0.lateSide != nil || $0.allowedLateness > 0 }
+        let standardIdleness = StreamDefinition.Settings().idleAfter
+        return !names.isEmpty
+            && zip(self.graph.sources, self.totals).allSatisfy { source, total in
+                guard names.contains(source.name) else { return true }
+                let settings = source.settings
+                // SQL always declares its watermark, but not the time after which a partition is idle.
+                if source.isExternal { return total.resumedSplits.isEmpty || settings.idleAfter != standardIdleness }
+                return hasPolicy || settings.outOfOrdernessBound != nil || settings.late != nil
+                    || settings.allowedLateness > 0
+            }
+    }
+
     /// Describes the sources of the late records and the possible remedies, or returns nil if no record was late.
     package func lateCause(title: (_ source: String) -> String) -> String? {
         let late = self.totals.reduce(into: [[String]: Int64]()) { $0.merge($1.late, uniquingKeysWith: &+) }
