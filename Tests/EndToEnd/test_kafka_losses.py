@@ -5,8 +5,9 @@ import subprocess
 import broker
 import serving
 import topic_streams
+from limits import WAIT_SECONDS
 
-COPY = '(define-stream-processor copy :source (kafka-topic "in") :sink (kafka-topic "out" {}) (filter :id))'
+COPY = '(define-stream-processor copy :source (kafka-topic "in") :sink (kafka-topic "out" {}) (map (lambda (r) r)))'
 TABLE = "CREATE TABLE t (id INT {}) WITH (connector = 'kafka', topic = 'in'); FROM t"
 BATCH = '(define-dataflow copy (source s (kafka-topic "in" :until \'latest)) (flow f s (map {})) (sink f (stdout)))'
 ONCE = ["--until-idle", "300ms"]
@@ -25,10 +26,10 @@ class KafkaLosses(topic_streams.WithTopics):
     def log(self, text, *options):
         return self.ended(self.start("job", text, *options))
 
-    def test_every_kind_of_job_reports_skipped_tombstones_once(self):
+    def test_batch_jobs_and_sql_report_skipped_tombstones_once(self):
         self.given_deletions(partition=1)
         mapreduce = '(define-mapreduce j :input (kafka-topic "in") :output (stdout) :map (lambda (r) (emit 1 r)))'
-        for text, options in [(COPY.format(""), ONCE), (BATCH.format(":id"), []), (mapreduce, []), (TABLE.format(""), ONCE),
+        for text, options in [(BATCH.format(":id"), []), (mapreduce, []), (TABLE.format(""), ONCE),
                               (TABLE.format(""), ["--mode", "batch"])]:
             for workers in [], WORKERS:
                 with self.subTest(text, options=options + workers):
@@ -41,9 +42,11 @@ class KafkaLosses(topic_streams.WithTopics):
         self.assertIn("0 remain", log)
         self.assertNotIn("tombstones", log)
 
-    def test_a_batch_dataflow_warns_that_it_has_no_message_keys(self):
+    def test_a_batch_dataflow_fails_for_lack_of_message_keys(self):
         self.given_deletions()
-        self.assertIn("(message-key) returns nil in a batch job", self.log(BATCH.format("(lambda (r) [(message-key)])")))
+        job = self.start("job", BATCH.format("(lambda (r) [(message-key)])"))
+        self.assertEqual(job.wait(WAIT_SECONDS), 1)
+        self.assertIn("(message-key) is not available", job.log.read_text())
 
     def test_a_stream_waits_for_a_new_topic(self):
         self.create(out=1)

@@ -41,17 +41,30 @@ class KafkaRecords(topic_streams.WithTopics):
         self.assertNotEqual(job.wait(WAIT_SECONDS), 0)
         return " ".join(job.log.read_text().split())
 
-    def test_the_advice_about_skipped_tombstones_copies_them(self):
+    def test_a_copy_keeps_the_keys_and_tombstones_of_its_topic(self):
         self.create(**{"in": 1, "out": 1})
-        self.produce([(b"a", None), (b"b", {"id": 2, "phone": 5, "ts": 1700000000000}), (b"b", None)])
-        mask = "(map (lambda (r) (when r (dissoc (dissoc r :phone) :ts))))"
-        self.assertIn("add :tombstones true to the source", self.log(stream("", "", mask), *ONCE))
+        self.produce([(b"1", None), (b"2", {"id": 2, "phone": 5, "ts": 1700000000000}), (b"2", None)])
+        mask = "(map (lambda (r) {:id (+ (get r :id) 0)}))"
+        flow = f"""(define-dataflow d (source s (kafka-topic "in")) (flow f s {mask}) (sink f (kafka-topic "out"))
+          (flow n s (window (tumbling-window "1 d") (group-by :id (aggregate :n (count))))) (sink n (stdout)) (sink s (stdout)))"""
 
-        self.assertNotIn("skips tombstones", self.log(stream(":tombstones true", "", mask), *ONCE))
-        self.finish("timed", stream(":tombstones true", ":format 'json :tombstones true", ":time :ts " + mask), *WORKERS)
+        self.log(stream("", ":format 'json", mask), *ONCE)
+        self.finish("timed", stream("", ":keep-key true", f':time :ts {mask} (deduplicate :id :within "1 s") {mask}'), *WORKERS)
+        self.log(flow, *ONCE)
 
-        copy = [(b"a", "tombstone"), (b"b", {"id": 2}), (b"b", "tombstone")]
-        self.assertEqual([message[1:3] for message in self.messages()], [(b"b", {"id": 2})] + 2 * copy)
+        messages = [message[1:3] for message in self.messages()]
+        self.assertEqual([value for key, value in messages if key == b"1"], 3 * ["tombstone"])
+        self.assertEqual([value for key, value in messages if key == b"2"], 3 * [{"id": 2}, "tombstone"])
+
+    def test_a_stream_that_selects_records_must_decide_about_tombstones(self):
+        self.create(**{"in": 1, "out": 1})
+        self.produce([(b"a", None), (b"b", {"id": 2})])
+
+        for steps in "(filter :id)", "(key-by :id)", ":on-error 'skip (process :id (on-event (lambda (r) (emit r))))":
+            self.assertIn("add :tombstones false", self.failure(stream("", "", steps), *ONCE))
+        self.assertNotIn("warning", self.log(stream(":tombstones false", "", "(filter :id)"), *ONCE))
+
+        self.assertEqual([message[1:3] for message in self.messages()], [(b"b", {"id": 2})])
 
     def test_a_tombstone_is_nil_and_has_a_key_in_every_format(self):
         self.create(**{"in": 1, "out": 1})
@@ -136,15 +149,12 @@ class KafkaRecords(topic_streams.WithTopics):
         self.assertIn("declare it as VIRTUAL", self.failure(script.format("", "1, 2")))
         self.log(script.format("VIRTUAL", "1"))
 
-    def test_a_dataflow_refuses_a_tombstone_without_a_key(self):
+    def test_a_dataflow_writes_a_delivered_tombstone_with_its_key(self):
         self.create(**{"in": 1, "out": 1})
         self.produce([(b"a", None)])
-        flow = """(define-dataflow copy (source s (kafka-topic "in" :tombstones true)) (flow f s {})
-          (sink f (kafka-topic "out" :tombstones true)))"""
-        advice = "(key-by (lambda (record) (message-key)))"
 
-        self.assertIn(advice, self.failure(flow.format("(map (lambda (r) r))"), *ONCE))
-        self.log(flow.format(advice), *ONCE)
+        self.log("""(define-dataflow copy (source s (kafka-topic "in" :tombstones true)) (flow f s (filter nil?))
+          (sink f (kafka-topic "out" :tombstones true)))""", *ONCE)
 
         self.assertEqual([message[1:3] for message in self.messages()], [(b"a", "tombstone")])
 
@@ -162,11 +172,10 @@ class KafkaRecords(topic_streams.WithTopics):
         self.create(**{"in": 1, "out": 1})
         self.produce([(b"a", 1), (b"a", b""), (b"a", 2), (b"a", 3)])
 
-        log = self.log(stream(":format 'csv", ":format 'csv"), *ONCE)
-        self.assertNotIn("as JSON", self.log(stream(":format 'csv", ":format 'csv", '(map (lambda (fields) (join "," fields)))'), *ONCE))
+        self.assertIn("cannot receive a list or a map", self.failure(stream(":format 'csv", ":format 'csv"), *ONCE))
+        self.log(stream(":format 'csv", ":format 'csv", '(map (lambda (fields) (join "," fields)))'), *ONCE)
 
-        self.assertEqual([message[2] for message in self.messages()], [["1"], ["2"], ["3"], 1, 2, 3])
-        self.assertIn("receives a list or a map as JSON", log)
+        self.assertEqual([message[2] for message in self.messages()], [1, 2, 3])
 
     def test_a_csv_message_can_have_several_records(self):
         self.create(**{"in": 1, "out": 1})
@@ -178,7 +187,7 @@ class KafkaRecords(topic_streams.WithTopics):
 
     def test_a_lookup_table_has_all_records_of_a_csv_message(self):
         self.create(**{"in": 1, "out": 1, "ids": 1})
-        self.produce([(b"a", b"id,name"), (b"a", b"id,name\n1,one\n2,two")])
+        self.produce([(b"a", b"id,name\n1,one\n2,two")])
         self.send("ids", [{"id": "1"}, {"id": "2"}])
 
         self.log("""(define names (table (kafka-topic "in" :format (csv :header true)) :key :id))
@@ -187,11 +196,12 @@ class KafkaRecords(topic_streams.WithTopics):
 
         self.assertEqual(self.read("out"), ["one", "two"])
 
-    def test_a_csv_message_with_only_a_header_causes_a_warning(self):
+    def test_a_csv_message_with_only_a_header_is_malformed(self):
         self.create(**{"in": 1, "out": 1})
         self.produce([(b"a", b"x,y"), (b"a", b"x,y\n1,2")])
 
-        self.assertIn("has no record after its header", self.log(stream(":format (csv :header true)", ":format 'json"), *ONCE))
+        self.assertIn("has no record after its header", self.failure(stream(":format (csv :header true)", ":format 'json"), *ONCE))
+        self.log(stream(":format (csv :header true)", ":format 'json", ":on-error 'skip (filter :x)"), *ONCE)
         self.assertEqual(self.read("out"), [{"x": "1", "y": "2"}])
 
     def test_the_advice_about_a_tombstone_after_a_keyed_stage_works(self):

@@ -76,12 +76,12 @@ class RecordWarnings(harness.WithDirectory):
 
     def test_an_origin_that_a_keyed_stage_loses_can_be_copied_before_it(self):
         stream = f"(define-stream-processor p :source {VISITS} :time :ts {{}} {{}})"
-        self.assertIn("(source-file) returns nil", self.log(stream.format("(key-by :user)", ORIGIN)))
+        self.assertIn("(source-file) is not available", self.run_program(stream.format("(key-by :user)", ORIGIN)).stderr)
         self.assert_has_origin(stream.format(ORIGIN, "(key-by :user)"))
 
     def test_an_origin_that_a_second_reader_loses_can_be_copied_before_it(self):
         dataflow = f"(define-dataflow d (source s {VISITS}) (flow f s {ORIGIN}) (sink f (stdout)) (sink {{}} (stdout)))"
-        self.assertIn("(source-file) returns nil", self.log(dataflow.format("s")))
+        self.assertIn("(source-file) is not available", self.run_program(dataflow.format("s")).stderr)
         self.assert_has_origin(dataflow.format("f"))
 
     def assert_has_origin(self, program):

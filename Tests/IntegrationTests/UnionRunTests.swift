@@ -45,8 +45,7 @@ import Testing
               :time (lambda (e) (if (= (source-name) "more:late") (get e :ts) (get e :ts)))
               :watermark (bounded-out-of-orderness \(ShopEvents.bound))
               (map (lambda (e) (str (source-name) " " (get e :user))))
-              (key-by (lambda (text) text))
-              (map (lambda (text) (str text (source-name)))))
+              (key-by (lambda (text) text)))
             """
         try self.folder.write(text, to: "job.fl")
 

@@ -370,10 +370,7 @@ struct RecordDecoder: ~Copyable {
             }
             if try self.nextOfMessage(in: &arena) { return true }
             if case .csv(let dialect) = self.format, dialect.hasHeader, message.count > 0 {
-                self.csv.context.warnings?.report(.headerOnlyMessage) {
-                    "a CSV message has no record after its header; each message is read like a file, so remove "
-                        + ":header true unless each message has a header"
-                }
+                throw HeaderOnlyMessageError()
             }
             return false
         }

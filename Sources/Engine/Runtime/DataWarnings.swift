@@ -18,12 +18,8 @@ package final class DataWarnings: Hashable, Sendable {
     enum Frequent: UInt16 {
         case swallowedLines = 16
         case movedColumns = 32
-        case tombstone = 64
         case unhandledTimer = 128
-        case lostOrigin = 256
         case untimedTombstone = 512
-        case collectionAsCSV = 2_048
-        case headerOnlyMessage = 4_096
     }
 
     /// The maximum number of distinct subjects for which warnings are reported.

@@ -197,7 +197,7 @@ extension CompiledStream {
             keepsKeys: keepsKeys,
             hasTimers: operation.hasTimers,
             recordBytesLimit: self.limits.memoryBytes,
-            context: RecordContext(tables: tables, originWarnings: self.warnings),
+            context: RecordContext(tables: tables, lacksOrigins: true),
             clock: clock
         )
         return ProcessStage(
@@ -205,7 +205,9 @@ extension CompiledStream {
             policy: self.policy,
             settings: ProcessSettings(
                 keepsKeys: keepsKeys,
-                carriesMetadata: self.plan.definition.outputMessages.usesSource,
+                carriesMetadata: self.graph.inputs(of: .stage(stage)).contains {
+                    self.graph.edges[$0].messages.usesSource
+                },
                 nilKeys: keyed.nilKeys,
                 disorder: self.disorder(before: stage),
                 keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings),
@@ -242,13 +244,13 @@ extension CompiledStream {
                 mapFieldCount: 0,
                 emission: nil,
                 time: nil,
-                output: self.plan.definition.outputMessages,
+                output: self.graph.edges[edge].messages,
                 probe: compiled.probe
             ),
             of: self.graph.edges[edge],
             decode: DecodeStep(format: .json),
             order: self.order,
-            context: RecordContext(tables: tables, originWarnings: self.warnings),
+            context: RecordContext(tables: tables, lacksOrigins: true),
             deadLetters: deadLetters
         )
         let name = self.isDataflow ? self.graph.stages[stage].name : self.operatorID(of: stage) ?? "stage \(stage + 1)"
@@ -266,7 +268,7 @@ extension CompiledStream {
         deadLetters: OutputBlock? = nil
     ) -> SinkStage {
         guard let compiled = self.edges[edge] else { preconditionFailure("this edge has no separate stage") }
-        let (format, options, name) = self.sink(self.side(of: edge))
+        let ((format, _, name), options) = (self.sink(self.side(of: edge)), self.graph.edges[edge].messages)
         let formatter = StreamFormatter(
             form: form,
             format: format,
@@ -276,13 +278,13 @@ extension CompiledStream {
         )
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),
-            context: RecordContext(tables: tables, originWarnings: self.warnings)
+            context: RecordContext(tables: tables, lacksOrigins: true)
         )
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),
             function: compiled.map,
             probe: compiled.probe,
-            usesSource: options.usesSource,
+            messages: options,
             policy: self.policy,
             name: "the end of \(self.name)",
             deadLetters: deadLetters

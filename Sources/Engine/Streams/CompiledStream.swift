@@ -71,7 +71,6 @@ package final class CompiledStream: Sendable {
             var functions = try StreamFunctions(
                 source: index,
                 of: graph,
-                plan.definition.outputMessages,
                 kernelsEnabled: kernelsEnabled,
                 &compiler
             )
@@ -359,7 +358,6 @@ extension StreamFunctions {
     fileprivate init(
         source index: Int,
         of graph: StreamGraph,
-        _ output: MessageOptions,
         kernelsEnabled: Bool,
         _ compiler: inout ProgramCompiler
     ) throws(CompilationError) {
@@ -381,7 +379,7 @@ extension StreamFunctions {
             mapFieldCount: source.map.fields?.count ?? 0,
             emission: kernelsEnabled ? FieldEmission(source.map, columnCount: edge.columnCount) : nil,
             time: time,
-            output: output,
+            output: edge.messages,
             probe: try ProbeFunctions(edge.probe, &compiler)
         )
         if case .json = source.decode.format, !source.usesRecordContext, let field = time?.fieldName {

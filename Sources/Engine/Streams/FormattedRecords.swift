@@ -69,7 +69,7 @@ extension CompiledStream {
             case .builtin(.emit, let emitted) = edge.map.lambda.body.kind, case .constant(.nil) = emitted[0].kind,
             case .variable(edge.map.lambda.parameters.first) = emitted[1].kind
         else { return nil }
-        let (format, options, _) = self.sink(side)
+        let (format, options) = (self.sink(side).format, edge.messages)
         guard !options.usesSource, options.headers.isEmpty else { return nil }
         return switch format {
         case .text, .json, .typed: edges[0]

@@ -15,6 +15,7 @@ package struct SinkStage: ~Copyable {
     package private(set) var rejectedCount = 0
     package private(set) var filteredCount = 0
     private let usesSource: Bool
+    private let writesTombstones: Bool
     private var probe: RecordProbe
     private var receivedCount = 0
     private var writtenCount = 0
@@ -24,7 +25,7 @@ package struct SinkStage: ~Copyable {
         machine: consuming Machine<SinkHost>,
         function: FunctionIndex,
         probe: ProbeFunctions,
-        usesSource: Bool,
+        messages: MessageOptions,
         policy: RecordPolicy,
         name: String,
         deadLetters: OutputBlock?
@@ -33,7 +34,7 @@ package struct SinkStage: ~Copyable {
         self.machine = machine
         self.function = function
         self.probe = RecordProbe(probe)
-        self.usesSource = usesSource
+        (self.usesSource, self.writesTombstones) = (messages.usesSource, messages.tombstones != .skip)
         self.policy = policy
         self.name = name
     }
@@ -64,8 +65,15 @@ package struct SinkStage: ~Copyable {
                 throw .corrupt("cannot decode a record for the sink: \(error)")
             }
             self.machine.host.time = records.time(index)
-            if self.usesSource { self.machine.host.source = records.metadata(index).flatMap { MessageMetadata($0) } }
+            // Another branch may need the tombstones that this sink does not.
+            let source = records.metadata(index).flatMap { MessageMetadata($0) }
+            if self.usesSource { self.machine.host.source = source }
             do throws(EvaluationError) {
+                if source?.isTombstone == true {
+                    if self.writesTombstones { try self.machine.host.emitTombstone() } else { self.filteredCount += 1 }
+                    self.writtenCount += self.output.count - mark
+                    continue
+                }
                 _ = try self.machine.call(self.function, record)
                 if self.probe.isDue(pairs: self.writtenCount) {
                     self.probe.examine(record, isDropped: self.output.count == mark, with: &self.machine)
@@ -137,6 +145,13 @@ struct SinkHost: ~Copyable, RecordHost {
     init(formatter: consuming MessageFormatter, context: RecordContext) {
         self.formatter = formatter
         self.context = context
+    }
+
+    /// Deletes the key of the source message, whatever the format would write for nil.
+    mutating func emitTombstone() throws(EvaluationError) {
+        let before = exchange(&self.formatter.formatter.writesTombstones, with: true)
+        defer { self.formatter.formatter.writesTombstones = before }
+        try self.emit(key: .nil, value: .nil)
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {

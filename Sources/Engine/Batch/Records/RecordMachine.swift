@@ -14,7 +14,7 @@ package final class RecordMachine {
     package init(_ program: CompiledProgram, limits: MachineLimits, tables: [LookupTable], receive: @escaping Receiver)
     {
         let host = CallbackHost(
-            context: RecordContext(tables: tables, originWarnings: limits.warnings),
+            context: RecordContext(tables: tables, lacksOrigins: true),
             receive: receive
         )
         self.machine = Machine(program: program, limits: limits, host: host)

@@ -20,7 +20,7 @@ struct MessageFormatter: ~Copyable {
         self.writesHeaders = writesHeaders
         self.isPlain =
             !writesHeaders && options.integerKeyBytes == nil && !options.writesTombstones
-            && !options.refusesTombstones
+            && !options.refusesTombstones && !self.formatter.writesCSVMessages
         self.formatter.writesTombstones = options.writesTombstones
         self.formatter.hasConvertedKeys = options.integerKeyBytes != nil
     }
@@ -59,13 +59,19 @@ struct MessageFormatter: ~Copyable {
         if self.options.writesTombstones, value.has(.nil), key.has(.nil), groupKey.has(.nil) {
             throw .options(
                 reason: "a tombstone without a key would delete nothing; if the source message has a key, add "
-                    + ":keep-key true to the sink, or in a dataflow make (key-by (lambda (record) (message-key))) the "
-                    + "step before the sink; otherwise filter such records out"
+                    + ":keep-key true to the sink, or in a dataflow key the records by (message-key); otherwise "
+                    + "filter such records out"
             )
         }
         if self.options.refusesTombstones, value.has(.nil), !self.formatter.representsNil {
             throw .options(
                 reason: "a nil record would be a tombstone, but the sink has :tombstones false; write :format 'json"
+            )
+        }
+        if self.formatter.writesCSVMessages, value.isCollection {
+            throw .options(
+                reason: "a topic with :format 'csv cannot receive a list or a map; write :format 'json, or emit a "
+                    + "string such as the result of (join \",\" fields)"
             )
         }
         self.headers.removeAll(keepingCapacity: true)

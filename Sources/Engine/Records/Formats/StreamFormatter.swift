@@ -25,8 +25,6 @@ struct StreamFormatter: ~Copyable {
     private var lines: PairFormatter
     private var buffer = ByteBuffer()
 
-    private let warnings: DataWarnings?
-
     /// Whether a nil value is a tombstone in JSON too.
     var writesTombstones = false
 
@@ -34,7 +32,6 @@ struct StreamFormatter: ~Copyable {
     var hasConvertedKeys = false
 
     init(form: OutputForm, format: RecordFormat, content: Content, warnings: DataWarnings?, sink: String) {
-        self.warnings = warnings
         self.content = content
         self.form = form
         self.format = format
@@ -61,9 +58,12 @@ struct StreamFormatter: ~Copyable {
     var writesMapsAsJSON: Bool {
         switch self.form {
         case .lines: self.content != .pairs && self.writesJSONLines
-        case .messages: if case .stored = self.format { false } else { !self.hasConvertedKeys }
+        case .messages:
+            if case .stored = self.format { false } else { !self.hasConvertedKeys && !self.writesCSVMessages }
         }
     }
+
+    var writesCSVMessages: Bool { if case .csv = self.format { self.form == .messages } else { false } }
 
     /// Whether a message can have nil as its value without being a tombstone.
     var representsNil: Bool { self.format == .json || self.format == .typed || self.format == .stored }
@@ -146,12 +146,6 @@ struct StreamFormatter: ~Copyable {
             case .json, .typed: true
             case .text, .csv, .bytes, .stored: false
             }
-        if case .csv = self.format, value.isCollection {
-            self.warnings?.report(.collectionAsCSV) {
-                "a topic with :format 'csv receives a list or a map as JSON; write a string instead, such as the "
-                    + "result of (join \",\" fields)"
-            }
-        }
         if isJSON {
             var json = ValueJSON(self.format == .json ? .sink : .bytes)
             try json.append(value, to: &self.buffer)

@@ -4,7 +4,7 @@ internal import ConnectorKit
 ///
 /// | bytes | field                                     |
 /// | ----: | ----------------------------------------- |
-/// |     4 | ``mark``                                  |
+/// |     4 | ``mark`` or ``tombstoneMark``             |
 /// |     4 | length of the key, LE; all ones for none  |
 /// |     – | the key, then the `MessageHeaders`        |
 struct MessageMetadata {
@@ -13,14 +13,21 @@ struct MessageMetadata {
     ///
     /// Its first byte is 0xFF, which cannot start UTF-8 text.
     private static let mark: UInt32 = 0x014D_57FF
+
+    /// The marker of a nil record that stands for a forwarded tombstone, and that no function receives.
+    private static let tombstoneMark: UInt32 = 0x024D_57FF
     private static let prefixBytes = 8
 
     let key: Bytes?
     let headers: Bytes
+    let isTombstone: Bool
 
     /// Parses encoded metadata, or returns nil if the bytes are not metadata.
     init?(_ bytes: Bytes) {
-        guard bytes.count >= Self.prefixBytes, bytes.littleEndian(UInt32.self, at: 0) == Self.mark else { return nil }
+        guard bytes.count >= Self.prefixBytes else { return nil }
+        let mark = bytes.littleEndian(UInt32.self, at: 0)
+        guard mark == Self.mark || mark == Self.tombstoneMark else { return nil }
+        self.isTombstone = mark == Self.tombstoneMark
         let keyCount = bytes.littleEndian(UInt32.self, at: 4)
         let end = Self.prefixBytes + (keyCount == .max ? 0 : Int(keyCount))
         guard end <= bytes.count else { return nil }
@@ -36,7 +43,11 @@ struct MessageMetadata {
         /// Encodes the key and headers of the given message, or returns nil if it has neither.
         ///
         /// The result is valid until the next call. The headers are omitted if `reader` is nil.
-        mutating func encode(_ message: StreamMessage, of reader: (any HeaderListingReader)?) -> Bytes? {
+        mutating func encode(
+            _ message: StreamMessage,
+            of reader: (any HeaderListingReader)?,
+            isTombstone: Bool = false
+        ) -> Bytes? {
             // For a change event from the store, the key is in Weir's internal encoding.
             guard !message.isEncodedValue else { return nil }
             if let reader {
@@ -46,7 +57,7 @@ struct MessageMetadata {
             let hasHeaders = reader != nil && !self.headers.isEmpty
             guard unsafe message.key != nil || hasHeaders else { return nil }
             self.buffer.removeAll()
-            self.buffer.append(littleEndian: MessageMetadata.mark)
+            self.buffer.append(littleEndian: isTombstone ? MessageMetadata.tombstoneMark : MessageMetadata.mark)
             self.buffer.append(littleEndian: unsafe message.key.map { UInt32($0.count) } ?? .max)
             if let key = unsafe message.key { unsafe Self.append(key, to: &self.buffer) }
             if hasHeaders { unsafe self.headers.withUnsafeBytes { unsafe Self.append($0, to: &self.buffer) } }

@@ -31,11 +31,11 @@ package final class RecordContext {
     /// It is set only if a side output preserves headers.
     var headerReader: (any HeaderListingReader)?
 
-    /// The receiver of the warning about a lost origin, or nil in an operator that has the origins of its records.
-    private let originWarnings: DataWarnings?
+    /// Whether the operator does not know the messages of its records, and knows their files only if ``origin`` is set.
+    private let lacksOrigins: Bool
 
-    init(tables: [LookupTable], sides: [SideStream] = [], originWarnings: DataWarnings? = nil) {
-        self.originWarnings = originWarnings
+    init(tables: [LookupTable], sides: [SideStream] = [], lacksOrigins: Bool = false) {
+        self.lacksOrigins = lacksOrigins
         self.tables = tables
         self.maps = tables.compactMap(\.live).map { LiveTableSlot($0) }
         self.sides = sides
@@ -68,7 +68,7 @@ package final class RecordContext {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        if self.originWarnings != nil { self.checkOrigin(for: builtin) }
+        if self.lacksOrigins { try self.checkOrigin(for: builtin, at: range) }
         switch builtin {
         case .lookup: return try unsafe self.lookup(arguments, at: range, in: &arena)
         case .emitTo:
@@ -105,24 +105,19 @@ package final class RecordContext {
         }
     }
 
-    /// Warns if a builtin returns nil only because this operator does not know where its record came from.
-    private func checkOrigin(for builtin: Builtin) {
+    /// Throws if a builtin would return nil only because this operator does not know where its record came from.
+    private func checkOrigin(for builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
         switch builtin {
         case .sourceName, .sourceFile: guard self.origin == nil else { return }
         case .messageKey, .messageHeader, .messageTopic, .messagePartition, .messageOffset: break
         default: return
         }
-        self.originWarnings?.report(.lostOrigin) {
-            guard self.origin == nil else {
-                return
-                    "(\(builtin.name)) returns nil in a batch job; run a stream with --until-idle, or use SQL with a "
-                    + "METADATA column"
-            }
-            return
-                "(\(builtin.name)) returns nil, because a record loses its origin at a keyed stage, a join, a union or "
-                + "a source with several readers; copy the value into the record with a map step that is the first and "
-                + "only reader of the source"
-        }
+        let reason =
+            self.origin != nil
+            ? "in a batch job; run a stream with --until-idle, or use SQL with a METADATA column"
+            : "here, because a record loses its origin at a keyed stage, a join, a union or a source with several "
+                + "readers; copy the value into the record with a map step that is the first and only reader of the source"
+        throw EvaluationError(.mistake("(\(builtin.name)) is not available \(reason)"), at: range)
     }
 
     private static func text(

@@ -89,7 +89,9 @@ struct StageContext: ~Copyable {
     /// Returns the ``MessageMetadata`` for a message in the current block.
     ///
     /// The result is valid until the next call.
-    mutating func metadata(of message: StreamMessage) -> Bytes? { self.encoder.encode(message, of: self.headerReader) }
+    mutating func metadata(of message: StreamMessage, isTombstone: Bool = false) -> Bytes? {
+        self.encoder.encode(message, of: self.headerReader, isTombstone: isTombstone)
+    }
 
     /// Starts processing a message and returns the number of its split.
     @inline(__always)

@@ -101,6 +101,7 @@ extension StreamMapStage {
         if !isFormatted { unsafe TimedRow.writeLengths(ofValue: encoding.count, in: target) }
         unsafe (target + start).copyMemory(from: encoding.start, byteCount: encoding.count)
         if let trailer {
+            self.hasIntegerKeys = key.integer != nil
             unsafe (target + start + encoding.count).copyMemory(from: trailer.start, byteCount: trailer.count)
         }
     }

@@ -34,6 +34,9 @@ package struct StreamMapStage: ~Copyable {
     private(set) var span = SliceSpan.none
     var pairTimes: [Int64] = []
     var rows: RowOutput
+
+    /// Whether the last record with metadata was routed by an integer, which a tombstone must then follow.
+    var hasIntegerKeys = false
     private var ready: [RoutedElement] = []
     private var readyBytes = 0
 
@@ -227,6 +230,7 @@ package struct StreamMapStage: ~Copyable {
     /// Processes a record that a keyed stage emitted.
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
         let time = records.time(index)
+        if let metadata = records.metadata(index), try self.takeTombstone(metadata, time: time) { return true }
         let place = RecordPlace(resource: self.splitNames[0], offset: Int64(index))
         // Lateness depends on the slice, which must be that of this record and not of the previous one.
         self.beginTime(time)

@@ -260,6 +260,10 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         at time: Int64,
         of key: StateKey
     ) throws(EngineError) -> Bool {
+        if let metadata, MessageMetadata(metadata)?.isTombstone == true {
+            self.pass(record, metadata, at: time, of: key)
+            return true
+        }
         if self.settings.nilKeys != .match, try self.takeNilKey(record, metadata, at: time, of: key) { return true }
         switch self.operation {
         case .pass: self.pass(record, metadata, at: time, of: key)

@@ -27,6 +27,8 @@ package struct MessageOptions: Sendable {
     /// Whether a nil record is an error in a format that cannot represent nil.
     package var refusesTombstones: Bool = false
 
+    package var tombstones = TombstoneRule.skip
+
     /// The field of a record that holds the number of its partition.
     package var partitionField: [UInt8]?
 

@@ -42,6 +42,7 @@ final class KafkaReader: LogReader {
 
     /// The splits whose topics have been reported as missing.
     private var missingSplits: Set<Int> = []
+    private var loss: ConnectorError?
 
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
@@ -151,8 +152,9 @@ final class KafkaReader: LogReader {
     }
 
     /// Reports the deletion of a split's topic, and prepares to notice a new topic with the same name.
-    private func noteMissing(_ split: Int) {
+    private func noteMissing(_ split: Int, formerEnd: Int64?) {
         guard self.missingSplits.insert(split).inserted else { return }
+        self.loss = self.loss ?? self.splits[split].loss(ifDeletedAt: formerEnd)
         self.configuration.warnings.report(
             "the topic \(self.splits[split].partition.topic) was deleted or is no longer accessible, so the stream "
                 + "continues without it and without any of its records that were not read yet",
@@ -188,6 +190,7 @@ final class KafkaReader: LogReader {
         block.removeAll()
         block.reader = self
         self.releaseMessages()
+        if let loss { throw loss }
         guard let queue = unsafe self.client?.queue else { return }
         var isEmptied = false
         for round in 0...Self.roundLimit {
@@ -228,8 +231,11 @@ final class KafkaReader: LogReader {
     func confirmEnds() -> Int64? {
         guard !self.splits.isEmpty else { return nil }
         self.publishPending()
-        let previous = exchange(&self.report, with: self.monitor.report).askedAt
-        for split in self.splits.indices where self.isDeleted(split) { self.noteMissing(split) }
+        let earlier = exchange(&self.report, with: self.monitor.report)
+        let previous = earlier.askedAt
+        for split in self.splits.indices where self.isDeleted(split) {
+            self.noteMissing(split, formerEnd: earlier.ends[self.splits[split].partition])
+        }
         if self.notices.warning?.kind == .unknownTopic, !self.missingSplits.isEmpty { self.notices.clearWarning() }
         let waiting = self.splits.indices.filter {
             self.splits[$0].isAtEnd && !self.pausedSplits.contains($0) && self.unreadCount(of: $0) ?? 0 > 0
@@ -437,7 +443,7 @@ final class KafkaReader: LogReader {
         }
         switch failure.kind {
         case .unknownTopic where self.isStream && self.monitor.topics.isPattern:
-            if let number { self.noteMissing(number) }
+            if let number { self.noteMissing(number, formerEnd: self.report.ends[self.splits[number].partition]) }
         case .unreachable, .unsettled, .groupNotAuthorized:
             self.notices.warn(failure)
         case .notAuthenticated, .notAuthorized, .unknownTopic, .positionOutOfRange, .tooLarge, .largerThanQueue,

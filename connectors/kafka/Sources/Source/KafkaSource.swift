@@ -1,4 +1,5 @@
 public import ConnectorKit
+internal import Platform
 internal import TableKit
 
 /// A source that reads topics.
@@ -7,6 +8,10 @@ internal import TableKit
 public struct KafkaSource: Source, StreamSource {
     /// The times that were probably given in seconds by mistake.
     private static let timesIn1970: Range<Int64> = 1..<10_000_000_000
+
+    /// The time for which a batch job waits for the transactions that were open at its start.
+    private static let transactionTimeout = Duration.seconds(60)
+    private static let transactionPollMilliseconds: Int64 = 500
 
     let topics: TopicSelection
     let start: StartPosition
@@ -95,10 +100,7 @@ public struct KafkaSource: Source, StreamSource {
         // The high watermarks are requested first, so that only an open transaction can keep an end below them.
         let highs =
             isWhole ? [] : try TopicDirectory(self.configuration, seesUncommitted: true).endPositions(of: partitions)
-        let ends = try TopicDirectory(self.configuration).endPositions(of: partitions)
-        if let index = highs.indices.first(where: { ends[$0] < highs[$0] }) {
-            note("\(splits[index].name) is read only up to offset \(ends[index]), where an open transaction starts")
-        }
+        let ends = try self.stableEnds(of: partitions, reaching: highs)
         if !isWhole, self.start == .latest {
             note("\(self.summary) is read from its end, so the job reads no messages")
         }
@@ -109,6 +111,23 @@ public struct KafkaSource: Source, StreamSource {
             )
         }
         return zip(splits, ends).filter { $0.position < $1 }.map { LogRange($0.name, $0.position..<$1) }
+    }
+
+    /// Waits until no open transaction hides the committed records before the given offsets, and returns the ends.
+    private func stableEnds(of partitions: [TopicPartition], reaching highs: [Int64]) throws(ConnectorError) -> [Int64]
+    {
+        let (limit, pause) = (TimeLimit(Self.transactionTimeout), Wakeup())
+        while true {
+            let ends = try TopicDirectory(self.configuration).endPositions(of: partitions)
+            guard let index = highs.indices.first(where: { ends[$0] < highs[$0] }) else { return ends }
+            guard !limit.isOver, ConnectorCaller.current?.isCancelled() != true else {
+                let message =
+                    "cannot read \(partitions[index].name) after offset \(ends[index]): a transaction is still open "
+                    + "there; run the job again after its producer has committed or aborted it"
+                throw ConnectorError(.external, retry: .never, message)
+            }
+            pause.wait(milliseconds: Self.transactionPollMilliseconds)
+        }
     }
 
     // MARK: - Discovery

@@ -153,3 +153,14 @@ struct PartitionProgress {
         return .restart
     }
 }
+
+extension PartitionProgress {
+    /// Returns the error for the deletion of the partition's topic, or nil if no offset is known to be unread.
+    func loss(ifDeletedAt end: Int64?) -> ConnectorError? {
+        guard let end, !self.isAtEnd, self.next + self.gap < end else { return nil }
+        let message =
+            "cannot read \(self.partition.name) from offset \(self.next) to \(end): the topic was deleted or is no "
+            + "longer accessible; restore the access, or resume the stream to continue without these records"
+        return ConnectorError(.external, retry: .never, message).with(.lostInput)
+    }
+}

@@ -43,6 +43,7 @@ extension StreamPlan {
             case .external: break
             }
         }
+        graph.routeMessages(of: definition)
         let first = graph.sources[0]
         self.init(
             definition: definition,

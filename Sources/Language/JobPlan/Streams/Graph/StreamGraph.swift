@@ -109,6 +109,9 @@ package struct StreamGraph: Sendable {
         /// Such an edge carries opaque batches to an external stage, or formatted records to a sink.
         package internal(set) var isExternal = false
 
+        /// The parts of source messages that the edge carries, or the options of the sink to which it leads.
+        package internal(set) var messages = MessageOptions()
+
         /// The union whose records the edge carries together with other edges, if any.
         package internal(set) var union: Union?
 
@@ -259,8 +262,10 @@ extension StreamGraph {
                 map: map.0,
                 columnCount: map.1,
                 hasSteps: index <= plan.stages.count,
-                probe: plan.probes.dropFirst(index).first
+                probe: plan.probes.dropFirst(index).first,
+                trace: definition.traces.dropFirst(index).first
             )
         }
+        self.routeMessages(of: definition)
     }
 }

@@ -124,7 +124,8 @@ final class CheckpointWriter: Sendable {
             to: &manifest
         )
         Failpoint.stateWritten.reach()
-        try self.witness.check(draft.positions)
+        // No later checkpoint could take the place of the last one.
+        try self.witness.check(draft.positions, needsProof: !manifest.isSavepoint)
         try self.store.commit(manifest)
         Failpoint.manifestWritten.reach()
         if !manifest.isSavepoint { self.known.withLock { $0 = $0.suffix(1) + [(manifest.number, manifest.blobs)] } }

@@ -44,26 +44,35 @@ final class InputWitness: Sendable {
 
     /// Verifies the sources and records their new positions, which are keyed by source number.
     ///
-    /// If a source is now reading a different log, this fails the job and throws an error.
-    func check(_ positions: [Int: [StreamSplit]]) throws(CheckpointError) {
+    /// If a source is now reading a different log, this fails the job and throws an error. If `needsProof` is true, it
+    /// also throws if a source has new records and gives no answer, so that they wait for a later checkpoint.
+    func check(_ positions: [Int: [StreamSplit]], needsProof: Bool = false) throws(CheckpointError) {
+        var unproven: Int?
         let foreign = self.state.withLock { state -> ConnectorError? in
             for (part, splits) in positions.sorted(by: { $0.key < $1.key }) {
                 let made =
                     state.witnesses[part] ?? (self.sources.parts[part].source as? any StreamSource)?.makeWitness()
                 state.witnesses[part] = .some(made)
                 guard let witness = made else { continue }
+                let seen = state.seen[part] ?? []
                 do throws(ConnectorError) {
-                    // If the check is inconclusive, the next checkpoint checks the same records again.
-                    if try witness.check(state.seen[part] ?? []) { state.seen[part] = splits }
+                    var isProven = try witness.check(seen)
+                    let isNeeded = !isProven && needsProof && !Set(splits).isSubset(of: seen)
+                    // A slow first connection or a topic that has just been deleted needs only another attempt.
+                    if isNeeded { isProven = try witness.check(seen) }
+                    if isProven { state.seen[part] = splits } else if isNeeded { unproven = part }
                 } catch {
                     return error
                 }
             }
             return nil
         }
-        guard let foreign else { return }
-        self.fail(foreign)
-        throw .state(foreign.message)
+        if let foreign {
+            self.fail(foreign)
+            throw .state(foreign.message)
+        }
+        guard let unproven else { return }
+        throw .state("\(self.sources.parts[unproven].source.summary) does not respond, and may have been recreated")
     }
 
     func close() {
