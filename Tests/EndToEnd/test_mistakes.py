@@ -88,8 +88,7 @@ class CorrectPrograms(WithSales):
         self.assertEqual(self.printed(functions + stream("(process :shop (on-event handle))")), ["north-true"] + ["north-false"] * 2)
 
     def test_a_stream_that_does_not_use_time_needs_none(self):
-        text = stream("(filter :cents) (map :cents)", "").replace("'json", "'json :follow true")
-        self.assertEqual(self.printed(text, "--until-idle", "100ms", "--drain"), ["1", "3"])
+        self.assertEqual(self.printed(stream("(filter :cents) (map :cents)", "")), ["1", "3"])
 
     def test_a_window_can_have_a_negative_offset(self):
         [row] = self.results(stream(window(":shop", size='"1 d" :offset "-8 h"')))
@@ -101,3 +100,7 @@ class CorrectPrograms(WithSales):
                 (flow all sales (group-by [] (aggregate :mean (mean :cents))))
                 (flow both ({kind} (sales []) (all []))) (sink both (stdout)))""")
             self.assertEqual([row.get("mean") for row in rows], means)
+
+    def test_a_stream_that_is_never_started_is_named(self):
+        done = self.run_program(job(BY_SHOP) + stream("(filter :cents)") + "(submit-job job)")
+        self.assertIn("the stream stream is defined, but was never started", done.stderr)

@@ -43,6 +43,9 @@ extension RuntimeConfiguration {
                 .joined(separator: "\n")
             return review
         }
+        let mistakes = checked.diagnostics + program.mistakes + program.mistakenFields()
+        let texts = mistakes.filter { $0.severity == .error }.map { DiagnosticRenderer(source: source).text($0) }
+        if !texts.isEmpty { review.mistakes = texts.joined(separator: "\n") }
         review.definesStream = program.definesStream(for: submission)
         review.keepsData = program.keepsData
         review.definesTasks = program.definesTasks

@@ -95,10 +95,28 @@ package final class LocalProgram: RunnableProgram {
                 self.context.options.cluster?.streams?.noteEvaluated()
                 self.context.observer.topLevelEvaluated()
                 try evaluation.serve()
+                self.reportIdleStreams(among: evaluation.definitions)
             }
             return .finished
         } catch {
             return error.outcome
+        }
+    }
+
+    /// Names the streams that the top level has defined, and has ended without submitting.
+    private func reportIdleStreams(among definitions: [ProgramDefinition]) {
+        guard !self.context.wasCancelled, !self.context.isSimulated else { return }
+        let submitted = Set(self.context.jobs.all.map(\.definition.name))
+        for case .stream(let stream, _) in definitions where !submitted.contains(stream.name) {
+            // A program that mentions the stream has chosen not to submit it in this run.
+            let isMentioned = self.program.forms.contains { form in
+                form.containsAny { if case .global(stream.name) = $0.kind { true } else { false } }
+            }
+            let advice = isMentioned ? "" : "; add (submit-job \(stream.name)) to run it"
+            self.context.observer.log(
+                isMentioned ? .info : .warning,
+                "the stream \(stream.name) is defined, but was never started\(advice)"
+            )
         }
     }
 

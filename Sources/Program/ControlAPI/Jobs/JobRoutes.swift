@@ -232,6 +232,8 @@ struct JobRoutes {
         let start = ContinuousClock.Instant.current
         var found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
+        // A job that is continued has been accepted before.
+        if body.from == nil, let text = found.mistakes { throw Problem(.unprocessableContent, text) }
         if program.isSQL {
             let hasTimedOut = ContinuousClock.Instant.current - start >= ProgramReviews.evaluationLimit
             try await self.checkAccepts(queries: body, isStream: found.definesStream, hasTimedOut: hasTimedOut)

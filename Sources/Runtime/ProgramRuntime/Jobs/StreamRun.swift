@@ -63,7 +63,7 @@ extension ProgramContext {
         let limits = self.recordLimits(memoryBytes: memoryBytes, self.streamScale)
         // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream, limits.warnings)
-        try Self.checkHasEventTime(stream, endpoints.sources)
+        if planned.graph.needsTime { try Self.checkHasEventTime(stream, endpoints.sources) }
         let parallelism = if let stored { stored } else { try self.parallelism(of: stream) }
         // A restart under a different ordering assumption would repeat increments to eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual && queries == nil

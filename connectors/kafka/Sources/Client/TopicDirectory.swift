@@ -20,6 +20,9 @@ struct TopicDirectory: ~Copyable {
     /// The time that a broker is given to learn of a topic whose creation has been acknowledged.
     static let propagationTimeout = Duration.seconds(2)
 
+    /// The longest wait for a missing topic, which ends before `weir submit` stops waiting.
+    private static let arrivalTimeout = Duration.seconds(15)
+
     /// The delay between attempts, and the timeout of the first attempt.
     private static let retryMilliseconds: Int32 = 100
     private static let firstTryMilliseconds: Int32 = 2_000
@@ -71,6 +74,7 @@ struct TopicDirectory: ~Copyable {
     /// Returns the partitions of a topic in order, and throws if the topic does not exist within `timeout`.
     func partitions(of topic: String, waiting timeout: Duration = .zero) throws(ConnectorError) -> [TopicPartition] {
         let attempt = "list the partitions of topic \(topic)"
+        let timeout = min(timeout, Self.arrivalTimeout)
         let creation = TimeLimit(self.createsTopics ? Self.creationTimeout : timeout)
         var silence = timeout > Self.propagationTimeout ? TimeLimit(Self.propagationTimeout) : nil
         while true {
@@ -85,6 +89,9 @@ struct TopicDirectory: ~Copyable {
             let margin = failure.kind == .unknownTopic ? Self.firstTryMilliseconds / 2 : 0
             guard isTransient, self.limit.milliseconds() > margin else {
                 throw self.error(failure, attempt)
+            }
+            if failure.kind == .unknownTopic, !self.createsTopics {
+                ConnectorCaller.current?.noteMissingInput?(topic)
             }
             if failure.kind == .unknownTopic, silence?.isOver == true {
                 silence = nil

@@ -83,7 +83,7 @@ extension StreamJob {
         status.waitingKeys = Int64(self.counters.waitingKeyCount(in: self.stream))
         let silent = self.counters.silentSplits
         if silent.count > 0 { (status.silentCount, status.splitSilence) = (silent.count, silent.milliseconds) }
-        if state.phase == .created { status.warning = state.startWait }
+        if state.phase == .created { (status.warning, status.missingInput) = (state.startWait, state.missingInput) }
         if state.phase == .failing { status.warning = state.failure?.message }
         let splits = self.counters.splits
         status.splitCount = Int64(splits.count)

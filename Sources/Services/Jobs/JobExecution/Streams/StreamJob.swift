@@ -37,6 +37,9 @@ package final class StreamJob: Sendable {
         /// A description of what the stream is waiting for before it starts to read.
         var startWait: String?
 
+        /// The input that a system has reported not to exist, and that the starting stream waits for.
+        var missingInput: String?
+
         /// Whether the status file was written while the stream was starting.
         var isStartShown = false
 
@@ -148,7 +151,9 @@ package final class StreamJob: Sendable {
     /// Returns the caller under which connectors add their warnings to the stream's health.
     func caller(isCancelled: @escaping @Sendable () -> Bool) -> ConnectorCaller {
         let warnOfLoss: @Sendable (String) -> Void = { [warnings] in warnings.report(.init(.lostOutput, .warning, $0)) }
-        return ConnectorCaller(warn: self.options.warn, warnOfLoss: warnOfLoss, isCancelled: isCancelled)
+        var caller = ConnectorCaller(warn: self.options.warn, warnOfLoss: warnOfLoss, isCancelled: isCancelled)
+        caller.noteMissingInput = { [weak self] name in self?.state.withLock { $0.missingInput = name } }
+        return caller
     }
 
     /// Runs the stream until its input ends, it fails, or it is stopped.
@@ -200,9 +205,6 @@ package final class StreamJob: Sendable {
     private func summary() -> JobSummary {
         var metrics = self.metrics
         metrics.note = metrics.note ?? metrics.status.warning
-        // For an unbounded stream, the earlier warning reported only the count at the time of the first affected
-        // record.
-        if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
         if let text = self.state.withLock({ $0.checkpoints.keptSummary }) {
             // The result of a cluster's job has its log, but not this note.
             if self.options.locator != nil { self.warnings.log(text) }

@@ -73,7 +73,7 @@ extension StreamRunner {
     }
 
     private mutating func store(_ number: Int64) {
-        guard let parts = self.parts[number], self.job.stream.warnings?.layouts.conflict == nil else { return }
+        guard let parts = self.parts[number], self.job.stream.warnings?.conflict == nil else { return }
         Failpoint.partsCollected.reach()
         self.job.state.withLock { $0.spans.go("write state", checkpoint: number) }
         var draft = self.draft(parts, self.ledger.outputs(of: number), number)

@@ -6,6 +6,9 @@ package struct ProgramReview: Sendable {
     /// A human-readable description of the program's errors, or nil if it can run.
     package var problem: String?
 
+    /// A description of the errors that refuse a new job, but do not stop a stored one from running.
+    package var mistakes: String?
+
     /// The warnings about stream state that can grow without bound.
     package var warnings: [String] = []
 

@@ -44,7 +44,6 @@ package struct StreamStatus: Hashable, Sendable {
     package var droppingOperator: String?
     package var missingFields: String?
     package var eventTimeHint: String?
-    package var nilKeys: String?
 
     /// The input that a starting stream waits for, and without which it will soon fail.
     package var missingInput: String?
