@@ -18,6 +18,11 @@ def stream(source, sink, steps="(map (lambda (r) r))"):
 
 
 class KafkaRecords(topic_streams.WithTopics):
+    def start(self, name, text, *options):
+        """Starts a job that reads its topic from the beginning, although an earlier job of the test has copied it."""
+        again = ["--from-start"] + ([] if "--state" in options else ["--no-state"])
+        return super().start(name, text, *options, *(again if "--until-idle" in options else []))
+
     def produce(self, messages, partition=0):
         topic = librdkafka.call("topic_new", self.producer.handle, "in", None, returns=ctypes.c_void_p)
         for key, record in messages:

@@ -195,7 +195,8 @@ class Files(harness.WithDirectory):
         self.assertEqual(printed, [["runs 1"], ["runs 2"]])
 
     def test_a_corrected_batch_job_and_its_readers_run_again(self):
-        text = """(define-mapreduce scale :input (distributed-files "in.jsonl" :format 'json) :output (distributed-path "a" :format 'json :overwrite true)
+        text = """(define-mapreduce scale :input (distributed-files "in.jsonl" :format 'json)
+                    :output (distributed-path "a" :format 'json :overwrite true)
                     :map (lambda (record) (emit "n" (* %d (get record :n)))))
                   (define-mapreduce report :input (distributed-files "a" :format 'json) :output (distributed-path "b" :overwrite true)
                     :map (lambda (record) (emit "n" (get record :value))))

@@ -12,7 +12,6 @@ import time
 import harness
 import nodes
 import pgwire
-import serving
 from harness import WEIR
 from postgres_server import CopiedServer
 from test_view_changes import OnOneNode
