@@ -108,7 +108,9 @@ class BackupsOfOneStream(WithBucket):
 
         self.run_sums("fork", "--from", saved, "--processes", "2", "--parallelism", "3")
         self.run_sums("out", "--from", self.location, "--take-over", "--state", "new")
+        repeated = self.run_sums("out", "--from", self.location, "--take-over", "--state", "late", status=1)
 
+        self.assertIn("--allow-duplicates", repeated.stderr)
         self.assertEqual([self.files("fork"), self.files("out")], [[6], [1, 3, 6]])
         self.assertEqual(list((self.directory / "tmp").iterdir()), [])
 
@@ -221,7 +223,7 @@ class BackupsOfALostCluster(WithBucket):
         self.ask("/v1/maps/other/k", "PUT", "1")
         self.weir("backup", "create")
         self.assertIn("postgres.password@FILE", self.weir("backup", "restore", self.location, status=2).stderr)
-        restore = ["backup", "restore", self.location, "-D", "postgres.password=hunter2"]
+        restore = ["backup", "restore", self.location, "-D", "postgres.password=hunter2", "--allow-duplicates"]
         self.assertIn(backup, self.weir(*restore).stderr)
 
         self.expect_rows(sinks, [1, 2, 3, 3, 4])

@@ -12,6 +12,7 @@ import JobPlan
 import JobsCore
 import ObjectStorage
 import Platform
+import ProgramRuntime
 
 /// `weir backup restore URL`, which restores the data of a backup and starts its jobs.
 struct RestoreBackupCommand: ToolCommand {
@@ -19,8 +20,8 @@ struct RestoreBackupCommand: ToolCommand {
         commandName: "restore",
         abstract: "Restore the data of a backup into a new cluster, and resume its jobs.",
         discussion: """
-            The streams take over the sinks of the lost cluster, and write again what it wrote after the backup. A \
-            backup contains no secrets, so pass them with -D name=value, or -D job-12:name=value for one job.
+            The streams take over the sinks of the lost cluster. A backup contains no secrets, so pass them with \
+            -D name=value, or -D job-12:name=value for one job.
 
               weir backup restore s3://bucket/backups -D postgres.password@password.txt
             """
@@ -46,6 +47,9 @@ struct RestoreBackupCommand: ToolCommand {
 
     @Flag(help: "Let the programs' batch jobs replace their earlier output. Streams always keep theirs.")
     var overwrite = false
+
+    @Flag(help: "Write again what the lost cluster wrote after the backup, instead of failing.")
+    var allowDuplicates: Bool = false
 
     @OptionGroup var bucket: BucketOptions
     @OptionGroup var address: ServerAddress
@@ -80,18 +84,9 @@ struct RestoreBackupCommand: ToolCommand {
                     console.note("note: \(job.id) had stopped and is not started; --job \(job.id) resumes it")
                 }
             }
-            if jobs.contains(where: { $0.submission.takeOver == true }) {
-                console.note("warning: output that the lost cluster wrote after the backup will be written again")
-            }
             for job in jobs where self.withoutState.contains(job.id) {
                 console.note(
                     "warning: \(job.id) adds to its earlier output, so input that it reads again appears twice"
-                )
-            }
-            for job in jobs where job.hasCommittedBatch == true && job.submission.from == nil {
-                console.note(
-                    "warning: \(job.id) starts without a savepoint, so its finished batch jobs run again, and those that "
-                        + "append repeat their rows"
                 )
             }
             if backup.manifest.spaceCount > 0, jobs.contains(where: { !QueryFile.isSQL($0.submission.name ?? "") }) {
@@ -155,6 +150,7 @@ struct RestoreBackupCommand: ToolCommand {
         args[ConnectorCatalog.keptOutputParameter] = String(
             self.overwrite ? 0 : SystemWallClock().millisecondsSince1970
         )
+        if self.allowDuplicates { args[RunOptions.duplicatesParameter] = RunOptions.duplicatesDeadline }
         job.submission.args = args
         if self.overwrite { job.submission.overwrite = true }
         if self.withoutState.contains(job.id) {
@@ -204,6 +200,13 @@ struct RestoreBackupCommand: ToolCommand {
             }
             if job.readsChanges, job.submission.from != nil {
                 problems.append("\(title) reads the changes of a map, which are lost; add --without-state \(job.id)")
+            }
+            let isAccepted: Bool = self.allowDuplicates || self.overwrite || self.withoutState.contains(job.id)
+            if job.hasCommittedBatch == true, job.submission.from == nil, !isAccepted {
+                problems.append(
+                    "\(title) has no savepoint, so its finished batch jobs would run again; add --overwrite if they "
+                        + "replace their output, or --allow-duplicates"
+                )
             }
             if job.isMasked {
                 problems.append(

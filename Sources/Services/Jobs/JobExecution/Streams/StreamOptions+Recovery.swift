@@ -2,7 +2,12 @@ internal import ConnectorKit
 internal import JobsCore
 
 extension StreamOptions {
-    var consent: DeliveryRecovery.Consent { .init(duplicates: self.allowsDuplicates, loss: self.allowsDrop) }
+    var consent: DeliveryRecovery.Consent {
+        .init(duplicates: self.allowsDuplicates, loss: self.allowsDrop, missingMarker: self.takesOver)
+    }
+
+    /// Whether the run relies on the markers in its sinks alone, and not on its own record of deliveries.
+    var trustsSinks: Bool { self.allowsDuplicates || self.takesOver }
 
     /// Decides how the stream resumes with one sink, and throws if it must not.
     @discardableResult

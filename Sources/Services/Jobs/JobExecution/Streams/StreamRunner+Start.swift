@@ -73,7 +73,7 @@ extension StreamRunner {
     /// Refuses to resume if the output of a later checkpoint would be written again.
     ///
     /// Throws an error unless duplicates are allowed.
-    private func refuseRepetition(of marker: Int64?, from number: Int64) throws(ConnectorError) {
+    func refuseRepetition(of marker: Int64?, from number: Int64) throws(ConnectorError) {
         let consent = self.job.options.consent
         let recovery = DeliveryRecovery(checkpoint: number, hasOutput: false, .marked(marker), recorded: nil, consent)
         guard case .refuse(.duplicates(let newest)) = recovery else { return }

@@ -20,6 +20,7 @@ extension StreamRunner {
                     let message = "cannot take over \(sink.summary): the earlier run has written its final output there"
                     throw ConnectorError(.user, retry: .never, message + "; choose another output")
                 }
+                try self.refuseRepetition(of: epoch, from: manifest.number)
                 let staged = Self.staged(tokens, in: sink)
                 if staged.isEmpty, !tokens.isEmpty, try sink.newestEpoch(besides: []) == nil {
                     warn("'\(sink.summary)' has none of the output up to the savepoint, which is not written again")
@@ -30,10 +31,7 @@ extension StreamRunner {
             }
             newest = max(newest, epoch ?? 0)
         }
-        warn(
-            "taking over from checkpoint \(manifest.number) of \(Timestamp.text(manifest.createdAt)); any output that "
-                + "the earlier run delivered after it is written again"
-        )
+        warn("taking over from checkpoint \(manifest.number) of \(Timestamp.text(manifest.createdAt))")
         return newest
     }
 

@@ -159,7 +159,7 @@ extension StreamingOptions {
                 }
                 return
             }
-            (options.takesOver, options.resumes, options.allowsDuplicates) = (true, true, true)
+            (options.takesOver, options.resumes) = (true, true)
         } else if !hasOwn, let copy = try remote.copy(of: name, in: options.stateDirectory) {
             options.beginning = (copy.store, copy.number)
             guard copy.hasPendingOutput else { return }

@@ -252,7 +252,7 @@ struct StreamDeliveries {
     /// Returns the newest checkpoint of which a writer other than the first has delivered its part.
     private func newestPart(after manifest: CheckpointManifest?) throws(ConnectorError) -> Int64 {
         // On a cluster, the log guarantees that no later checkpoint exists.
-        guard !self.isFirstRun, self.job.options.allowsDuplicates || self.job.options.locator == nil else { return 0 }
+        guard !self.isFirstRun, self.job.options.trustsSinks || self.job.options.locator == nil else { return 0 }
         var newest: Int64 = 0
         for delivery in self.deliveries {
             guard let divided = delivery.divided else { continue }
@@ -290,9 +290,9 @@ struct StreamDeliveries {
         recorded: Int64?,
         by delivery: OutboxDelivery
     ) throws(ConnectorError) {
-        let allowsDuplicates = self.job.options.allowsDuplicates
+        let trustsSinks: Bool = self.job.options.trustsSinks
         let hasShares = self.job.options.locator?.placement?.shares.isEmpty == false
-        let remaining = allowsDuplicates ? try delivery.remaining(of: tokens, hasShares: hasShares) : tokens
+        let remaining = trustsSinks ? try delivery.remaining(of: tokens, hasShares: hasShares) : tokens
         // A run that is killed after a delivery may have removed the files without recording the delivery.
         if remaining.count < tokens.count, recorded ?? 0 < checkpoint {
             self.job.options.warn(
@@ -301,7 +301,7 @@ struct StreamDeliveries {
             )
         }
         try self.waiting(for: delivery) { () throws(ConnectorError) in
-            try delivery.deliver(remaining, checkpoint: checkpoint, recorded: allowsDuplicates ? nil : recorded)
+            try delivery.deliver(remaining, checkpoint: checkpoint, recorded: trustsSinks ? nil : recorded)
         }
         self.renewal.noteMove(of: delivery.sink, now: self.job.now)
         _ = try self.record(checkpoint, delivery.sink)
@@ -369,7 +369,7 @@ struct StreamDeliveries {
             }
             self.inProgress[delivery.sink] = checkpoint
             self.spans[delivery.sink] = span?.begin("deliver \(delivery.sink.rawValue)")
-            let recorded = self.job.options.allowsDuplicates ? nil : try? self.recorded(delivery.sink)
+            let recorded = self.job.options.trustsSinks ? nil : try? self.recorded(delivery.sink)
             job.caller(isCancelled: { false }).run {
                 delivery.start(tokens, checkpoint: checkpoint, recorded: recorded ?? nil) { job.wakeup.signal() }
             }

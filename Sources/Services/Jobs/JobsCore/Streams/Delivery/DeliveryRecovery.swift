@@ -17,8 +17,11 @@ package enum DeliveryRecovery: Hashable, Sendable {
     package struct Consent: Hashable, Sendable {
         let duplicates: Bool
         let loss: Bool
+        let missingMarker: Bool
 
-        package init(duplicates: Bool = false, loss: Bool = false) { (self.duplicates, self.loss) = (duplicates, loss) }
+        package init(duplicates: Bool = false, loss: Bool = false, missingMarker: Bool = false) {
+            (self.duplicates, self.loss, self.missingMarker) = (duplicates, loss, duplicates || missingMarker)
+        }
     }
 
     package enum Refusal: Hashable, Sendable {
@@ -59,7 +62,7 @@ package enum DeliveryRecovery: Hashable, Sendable {
             let delivered = max(partial ?? marker ?? 0, recorded ?? 0)
             if delivered > number, !consent.duplicates {
                 self = .refuse(.duplicates(checkpoint: delivered))
-            } else if partial == nil, marker == nil, let recorded, !consent.duplicates {
+            } else if partial == nil, marker == nil, let recorded, !consent.missingMarker {
                 self = .refuse(.markerMissing(checkpoint: recorded))
             } else if hasOutput, marker ?? 0 < number {
                 self = .redeliver
