@@ -252,7 +252,7 @@ extension Builtin {
                 .never
             )
             .accepting(options: ["election-timeout", "heartbeat-interval", "persist", "restore"])
-        case .raftPropose: Row("raft:propose", 2...2, "node change", .cluster, [.writes, .external], .topLevel, .never)
+        case .raftPropose: Row("raft:propose", 2...2, "node change", .cluster, [.writes, .external], .topLevel, .host)
         case .raftRead:
             Row("raft:read", 2...3, "node key [options]", .cluster, [.reads, .external], .topLevel, .host)
                 .accepting(options: ["consistency"])

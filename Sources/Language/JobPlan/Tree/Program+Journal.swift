@@ -9,7 +9,7 @@ extension Program {
                 form.containsAny { expression in
                     switch expression.kind {
                     case .builtin(let builtin, _), .constant(.builtin(let builtin)):
-                        builtin.handler == .http || builtin == .remoteCall
+                        builtin.handler == .http || builtin == .remoteCall || builtin == .raftPropose
                     default: false
                     }
                 }

@@ -91,6 +91,12 @@ final class CallJournal {
         }
     }
 
+    /// Returns whether the next entry to replay belongs to another call.
+    func skips(_ arguments: [Value], at range: SourceRange) -> Bool {
+        guard self.isOn, let next = self.left.first else { return false }
+        return (try? CallNote(next.content))?.call != CallNote.Fingerprint(arguments, at: range)
+    }
+
     /// Returns the result that an earlier run recorded for the given call, or nil if no earlier run reached it.
     func recall(
         _ call: CallNote.Fingerprint,

@@ -53,7 +53,11 @@ struct ProgramHost: ~Copyable, MachineHost {
         let arguments = unsafe Array(arguments)
         if self.isPlanning, builtin.handler == .output { return .nil }
         try self.checkMayPerform(builtin, at: range)
-        guard builtin.journaling == .host else { return try self.dispatch(builtin, arguments, at: range, in: &arena) }
+        // The journals of 0.6.0 and earlier have no proposals.
+        let isUnrecorded: Bool = builtin == .raftPropose && self.journal.skips(arguments, at: range)
+        guard builtin.journaling == .host, !isUnrecorded else {
+            return try self.dispatch(builtin, arguments, at: range, in: &arena)
+        }
         let journal = self.journal
         return try journal.performOnce(arguments, at: range, in: &arena) { arena throws(EvaluationError) in
             try self.dispatch(builtin, arguments, at: range, in: &arena)
