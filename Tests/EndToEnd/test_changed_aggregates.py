@@ -218,11 +218,21 @@ class LocalRuns(harness.WithDirectory):
 
         self.assertIn("partial for any window", self.resume(file, text(["n", "km"]).replace("(sink sums", hours), [], code=1))
 
-    def test_a_filter_after_a_new_aggregate_is_reported(self):
-        file, _, text = TUMBLE
-        self.resume(file, text(["n"]), [trip(1, "Oslo")])
+    def test_a_filter_is_refused_only_if_it_reads_a_new_aggregate(self):
+        def fluent(names, field):
+            kept = f"(flow some sums (filter (lambda (r) (> (get r :{field}) 0)))) (sink some"
+            return PROGRAMS["dataflow"][2](names).replace("(sink sums", kept)
 
-        self.assertIn("drops those windows", self.resume(file, text(["n"]).replace("city) TO", "city HAVING min(km) > 0) TO"), []))
+        def sql(names, field):
+            return TUMBLE[2](names).replace("city) TO", f"city HAVING {SQL[field]} > 0) TO")
+
+        for file, text in ("job.fl", fluent), ("job.sql", sql):
+            with self.subTest(file):
+                folder = self.folder / file
+                self.resume(file, text(["n"], "n"), [trip(1, "Oslo")], folder=folder)
+
+                self.assertIn("would drop them", self.resume(file, text(["n", "km"], "km"), [], folder=folder, code=1))
+                self.resume(file, text(["n", "km"], "n"), [], folder=folder)
 
     def test_closures_are_identified_by_their_captured_values(self):
         file, _, text = TUMBLING

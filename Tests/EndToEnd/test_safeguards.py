@@ -139,13 +139,6 @@ SAFEGUARDS = {
         Case(lisp(f"sales (process :shop (on-event (lambda (sale) (set-timer {2 * TIME}))) {ON_TIMER})"),
              edit=(f"(set-timer {2 * TIME}))) {ON_TIMER}", "nil))")),
         "SQL has no timers")),
-    "populated_map": Safeguard(
-        "warning: .*already had entries",
-        Case(f"""(define totals {MAP}) (define-mapreduce @stream@ :input @sales@ :output totals
-            :map (lambda (_ sale) (emit (get sale :id) 1)))""", edit=(":id", ":shop")),
-        Case(LISP_TOTALS, edit=("sum", "max")),
-        "a batch query cannot write to a map",
-        Case(SQL_TOTALS, edit=("sum", "max")), resumes=False),
     "misspelt_field": Safeguard("(?is)netAmount.*did you mean \\W?net_amount", *batch_and_stream(
         Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"))),
         needs_records=True),
@@ -345,10 +338,6 @@ class Safeguards(harness.WithCluster):
     def test_a_renamed_column_of_a_result_gets_no_warning(self):
         self.errors(SQL_WINDOW)
         self.assertNotIn("warning", self.errors(SQL_WINDOW.replace("net_amount)", "net_amount) AS total")))
-
-    def test_a_resumed_stream_does_not_warn_about_its_own_entries(self):
-        self.errors(SQL_TOTALS)
-        self.assertNotIn("already had entries", self.errors(SQL_TOTALS))
 
     def test_a_query_of_the_output_of_a_stream_does_not_advise_waiting(self):
         self.errors(sql("FROM sales"))

@@ -32,8 +32,7 @@ struct WrapperCapabilityTests {
         "reportReplacements", "pace", "acknowledge", "release", "followsFiles", "takeExpired", "checkDiscovery",
     ]
     private static let ofSink: Set<String> = [
-        "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
-        "writerMarkers",
+        "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "writerMarkers",
         "publishedOutput", "sharing", "partitioning", "staging", "outputEnds",
     ]
 
@@ -182,7 +181,6 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
         all.probe = { _ in }
         all.checkpointInterval = { _ in 0 }
         all.validate = { _, _ in }
-        all.existingEntriesWarning = { nil }
         all.writerMarkers = WriterMarkers(writer: { _ in nil }, record: { _, _ in })
         all.outputEnds = OutputEnds(current: { [] }, restore: { _ in })
         all.publishedOutput = { _ in .empty }

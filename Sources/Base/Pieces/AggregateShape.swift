@@ -20,8 +20,8 @@ package struct AggregateShape: Hashable, Sendable {
     /// Whether a program aggregates the window's results again, and would skip the null of a new aggregate.
     package var feedsAggregate: Bool = false
 
-    /// Whether a program has steps after the window that may drop a result because of that null.
-    package var feedsSteps: Bool = false
+    /// The names of the aggregates that a program's filter reads, which would drop a result because of that null.
+    package var filtered: Set<String> = []
 
     /// Whether an earlier operator holds the open windows, so that this one receives each of them whole.
     package var followsWindow: Bool = false
@@ -42,7 +42,9 @@ package struct AggregateChange: Hashable, Sendable {
     package let origins: [Int?]
     package let gained: [String]
     package let lost: [String]
-    let feedsSteps: Bool
+
+    /// The gained aggregates whose null would make a filter drop the windows that are open.
+    package let filtered: [String]
     let followsWindow: Bool
 
     /// Compares two windows, or returns nil if the stored one cannot be converted.
@@ -54,7 +56,9 @@ package struct AggregateChange: Hashable, Sendable {
         self.stored = stored
         self.origins = after.map { indexes[$0] }
         (self.gained, self.lost) = (after.filter { indexes[$0] == nil }, before.filter { !kept.contains($0) })
-        (self.feedsSteps, self.followsWindow) = (program.feedsSteps, program.followsWindow)
+        self.filtered =
+            program.followsWindow ? [] : after.filter { indexes[$0] == nil && program.filtered.contains($0) }
+        self.followsWindow = program.followsWindow
         guard self.gained.isEmpty || !program.feedsAggregate else { return nil }
     }
 

@@ -53,11 +53,10 @@ extension AggregateChange {
                 + (names.count > Self.nameLimit ? " and \(names.count - Self.nameLimit) more" : "")
         }
         let verb: String = self.gained.count == 1 ? "is" : "are"
-        let risk: String = self.feedsSteps ? ", so a later filter on that value drops those windows" : ""
         let parts: [String?] = [
             self.lost.isEmpty ? nil : "loses \(list(self.lost))",
             self.gained.isEmpty
-                ? nil : "gains \(list(self.gained)), which \(verb) null in windows that are already open" + risk,
+                ? nil : "gains \(list(self.gained)), which \(verb) null in windows that are already open",
         ]
         return parts == [nil, nil]
             ? "keeps its aggregates in another order" : parts.compactMap(\.self).joined(separator: ", and ")

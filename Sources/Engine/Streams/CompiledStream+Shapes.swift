@@ -34,7 +34,9 @@ extension CompiledStream {
             let frame: String = windows.frame(grouping: stage.window?.grouping ?? "")
             shapes[id] = AggregateShape(frame: frame, places: [], aggregates: aggregates)
             shapes[id]?.feedsAggregate = aggregated.contains(.stage(index))
-            shapes[id]?.feedsSteps = graph.outputs(of: .stage(index)).contains { graph.edges[$0].hasSteps }
+            let fields = Set(graph.outputs(of: .stage(index)).flatMap { graph.edges[$0].probe?.uses.filtered ?? [] })
+            let tested = windows.layout.results.map(\.aggregate).filter { $0.field.map(fields.contains) == true }
+            shapes[id]?.filtered = Set(tested.map(\.identity))
         }
         return shapes
     }

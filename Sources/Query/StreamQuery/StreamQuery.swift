@@ -97,8 +97,11 @@ package struct StreamQuery: Sendable {
         /// The texts of the lookups and join conditions that produce the rows, by the description that a warning uses.
         package var definitions: [String: Set<String>] = [:]
 
-        package var hasFilter: Bool {
-            self.steps.contains { if case .filter(let conditions, _) = $0 { !conditions.isEmpty } else { false } }
+        /// The producer's columns that the edge's filters may read, or nil if that can be any of them.
+        var filteredColumns: Set<Int>? {
+            let conditions: [[Expression]] = self.steps.map { if case .filter(let all, _) = $0 { all } else { [] } }
+            guard conditions.dropFirst().allSatisfy(\.isEmpty) else { return nil }
+            return Set((conditions.first ?? []).flatMap(\.columnIDs))
         }
 
         package init(from producer: Producer) {
@@ -171,5 +174,20 @@ package struct StreamQuery: Sendable {
             self.inputTypes = inputTypes
             self.types = types
         }
+    }
+}
+
+extension StreamQuery {
+    /// Returns the calls of a window aggregate whose results a filter reads.
+    package func filteredCalls(ofStage index: Int) -> Set<String> {
+        let stage: Stage = self.stages[index]
+        guard case .windowAggregate(let keys, _, _, _) = stage.operation, let calls = stage.windowSignature?.calls
+        else { return [] }
+        let edges: [Edge] = self.stages.flatMap(\.edges).filter { $0.producer == .stage(index) }
+        // The calls follow the keys and the two bounds of the window.
+        let tested = zip(calls, (keys.count + 2)...).filter { _, column in
+            edges.contains { $0.filteredColumns?.contains(column) ?? true }
+        }
+        return Set(tested.map(\.0))
     }
 }

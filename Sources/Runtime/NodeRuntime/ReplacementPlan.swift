@@ -79,9 +79,13 @@ package struct PlannedChange: Sendable {
             to: new.fingerprints,
             hasOtherAggregates: change != nil
         )
-        guard changed.incompatible.isEmpty else {
-            let reason: String = "changed, so the new job fails unless this state is empty or --keep-state is given"
-            return PlannedChange("state", name, "changed", "\(StateComparison.list(changed.incompatible)) \(reason)")
+        let cause: String? =
+            changed.incompatible.isEmpty
+            ? change?.filtered.first.map { "a filter reads the new aggregate \($0)" }
+            : "\(StateComparison.list(changed.incompatible)) changed"
+        if let cause {
+            let effect: String = "the new job fails unless this state is empty or --keep-state is given"
+            return PlannedChange("state", name, "changed", "\(cause), so \(effect)")
         }
         let names: Set<String> = changed.all
         let doubt = "\(StateComparison.list(names)) changed, which applies only to later records"

@@ -170,7 +170,7 @@ extension StateSignatures {
         }
         let aggregates: [String: AggregateShape] = self.aggregates.mapValues { own in
             var shape = AggregateShape(frame: first(own.frame), places: own.places, aggregates: own.aggregates)
-            (shape.feedsAggregate, shape.feedsSteps) = (own.feedsAggregate, own.feedsSteps)
+            (shape.feedsAggregate, shape.filtered) = (own.feedsAggregate, own.filtered)
             shape.followsWindow = own.followsWindow
             return shape
         }

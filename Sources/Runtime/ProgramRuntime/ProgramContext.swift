@@ -233,7 +233,6 @@ final class ProgramContext: Sendable {
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
         let note = self.warning(ofJob: definition.name)
         compiled.warnings?.deliver(to: note)
-        if let warning = endpoints.sink.capabilities.existingEntriesWarning?() { note(warning) }
         let scale = self.batchScale
         guard let processCount = scale.workerCount else {
             return LocalJob(

@@ -40,9 +40,6 @@ package struct SinkCapabilities: Sendable {
     /// Rejects invalid records before they enter a checkpoint, whose output could otherwise never be delivered.
     package var validate: (@Sendable (OutputBlock, _ first: Int) throws(ConnectorError) -> Void)?
 
-    /// Returns a warning if a batch sink that replaces entries by key already has some; it may block for a few seconds.
-    package var existingEntriesWarning: (@Sendable () -> String?)?
-
     /// Returns what a reader sees of the output up to the checkpoint with the given tokens, without changing anything.
     package var publishedOutput: (@Sendable (_ tokens: [String]) throws(ConnectorError) -> PublishedOutput)?
 

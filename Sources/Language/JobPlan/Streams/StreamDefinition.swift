@@ -248,6 +248,9 @@ package struct WindowAggregate: Hashable, Sendable {
     /// A hash of the values that the input function has captured, which ``input`` does not show.
     var captures: UInt64?
 
+    /// The field of the result that holds the aggregate, if the program names one.
+    package internal(set) var field: String?
+
     /// Whether nil values, such as those of missing fields, are ignored instead of being aggregated.
     package let skipsNil: Bool
 

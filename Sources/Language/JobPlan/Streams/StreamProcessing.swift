@@ -174,6 +174,7 @@ struct StreamProcessing {
                 range: aggregate.range
             )
             placed.captures = aggregate.input.flatMap { StateFingerprints.captures(of: $0.asClosure) }
+            placed.field = aggregate.name
             return placed
         }
     }

@@ -79,11 +79,10 @@ struct PlannedStreamQuery: PlannedStream {
         let shapes = Dictionary(query.stages.compactMap { stage in stage.storedShape.map { (stage.name, $0) } }) { $1 }
         var signatures = StateSignatures(shapes)
         // A changed view is rebuilt instead.
-        let filtered = Set(query.stages.flatMap(\.edges).filter(\.hasFilter).map(\.producer))
         for (index, stage) in query.stages.enumerated() where draft.view == nil {
             signatures.aggregates[stage.name] = StreamOperators.aggregateShape(of: stage)
             signatures.aggregates[stage.name]?.feedsAggregate = stage.feedsAggregate
-            signatures.aggregates[stage.name]?.feedsSteps = filtered.contains(.stage(index))
+            signatures.aggregates[stage.name]?.filtered = query.filteredCalls(ofStage: index)
             signatures.aggregates[stage.name]?.followsWindow = stage.followsWindow
         }
         self.explained = ExplainedStream(

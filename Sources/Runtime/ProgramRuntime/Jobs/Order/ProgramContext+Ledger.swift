@@ -126,14 +126,20 @@ extension ProgramContext {
         return BatchLedger.Code(program: program, job: job)
     }
 
-    /// Refuses a changed job that would add its output to that of its earlier version.
-    func checkCanRunAgain(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) {
-        let outputs: [JobFootprint.Output] = definition.footprint(stopsWhenIdle: false).outputs
-        guard let kept = outputs.first(where: { !$0.isDirectory }) else { return }
-        let message: String =
-            "job \(definition.name) has changed since an earlier run wrote \(kept.summary), which keeps that output; undo "
-            + "the change, or rename the job to run it again"
-        throw EvaluationError(.host(message: message), at: range)
+    /// Refuses a job that would add its output to that of an earlier run.
+    func checkCanRun(
+        _ definition: ProgramDefinition,
+        as batch: BatchSubmission,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        let doubt: String? = batch.key.flatMap { self.options.streaming.batches?.doubt(about: $0) }
+        guard batch.hasChanged || doubt != nil,
+            let kept = definition.footprint(stopsWhenIdle: false).outputs.first(where: { !$0.isDirectory })
+        else { return }
+        let change: String =
+            "has changed since an earlier run wrote \(kept.summary), which keeps that output; undo the change, or rename "
+            + "the job to run it again"
+        throw EvaluationError(.host(message: "job \(definition.name) \(doubt ?? change)"), at: range)
     }
 
     /// Returns whether all outputs of a finished job are local directories that do not have its files.

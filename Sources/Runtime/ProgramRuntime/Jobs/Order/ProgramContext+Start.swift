@@ -15,7 +15,7 @@ extension ProgramContext {
         at range: SourceRange
     ) throws(EvaluationError) -> RunningJob {
         let batch: BatchSubmission = self.submission(of: definition, arguments: arguments)
-        if batch.hasChanged { try self.checkCanRunAgain(definition, at: range) }
+        try self.checkCanRun(definition, as: batch, at: range)
         if let key = batch.key, batch.finished == nil { try self.checkInputs(of: definition, key: key, at: range) }
         let job: RunningJob = try self.start(definition, as: batch, at: range)
         if let key = batch.key {

@@ -107,12 +107,6 @@ final class SinkTarget: Sendable {
     /// The time after which the check for existing entries is abandoned.
     private static let checkMilliseconds: Int64 = 5_000
 
-    func existingEntriesWarning() -> String? {
-        guard case .map = self.kind, self.hasEntries == true else { return nil }
-        return "\(self.summary) already had entries when the job started, and those that the job does not write keep "
-            + "their old values; if that is not intended, write to a new map"
-    }
-
     /// Whether the map has entries, or nil if the store does not respond.
     var hasEntries: Bool? {
         let query = DataQuery.rows(space: DataKey.space(ofMap: self.name), prefix: [], after: nil)

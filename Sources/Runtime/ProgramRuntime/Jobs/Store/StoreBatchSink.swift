@@ -215,9 +215,3 @@ private final class FrameReader {
         return true
     }
 }
-
-extension StoreBatchSink: CapableSink {
-    var sinkCapabilities: SinkCapabilities { .init { $0.existingEntriesWarning = self.existingEntriesWarning } }
-
-    func existingEntriesWarning() -> String? { self.target.existingEntriesWarning() }
-}

@@ -30,6 +30,7 @@ package final class BatchRecorder: Sendable {
         var skippedTickets: Set<String> = []
         var earlierTickets: Set<String> = []
         var hasState = false
+        var wasFull: Bool = false
     }
 
     private static let fileName = "batch-jobs"
@@ -72,7 +73,11 @@ package final class BatchRecorder: Sendable {
     /// Loads the ledger of earlier runs, and of the savepoint from which the program starts.
     package func open() throws(ConnectorError) {
         let hasCheckpoints = self.options.ownJob == nil ? try self.readFiles() : try self.readCatalog()
-        defer { self.state.withLock { $0.earlierTickets = $0.ledger.tickets } }
+        defer {
+            self.state.withLock {
+                ($0.earlierTickets, $0.wasFull) = ($0.ledger.tickets, $0.ledger.byteCount >= self.bytesLimit)
+            }
+        }
         self.state.withLock { $0.hasState = hasCheckpoints || self.options.beginning != nil }
         guard !hasCheckpoints else { return }
         for manifest in try self.options.savepointManifests(of: self.streams) {
@@ -185,6 +190,14 @@ package final class BatchRecorder: Sendable {
         self.state.withLock { $0.hasState && $0.ledger[Self.streamedPrefix + key] != nil }
     }
 
+    /// Returns the reason why a job that adds to its output must not run, if an earlier run may have run it unrecorded.
+    package func doubt(about key: String) -> String? {
+        guard !self.options.allowsDuplicates, self.state.withLock({ $0.wasFull && $0.ledger[key] == nil })
+        else { return nil }
+        return "may have finished in an earlier run, which had too many batch jobs to record; remove the finished jobs "
+            + "from the program, or pass --allow-duplicates to run it"
+    }
+
     /// The tickets that earlier runs have recorded.
     package var earlierTickets: Set<String> { self.state.withLock { $0.earlierTickets } }
 
@@ -198,11 +211,7 @@ package final class BatchRecorder: Sendable {
         warn: @escaping @Sendable (String) -> Void
     ) -> BatchAttempt? {
         let (ledger, prefix) = self.state.withLock { ($0.ledger, $0.outputPrefix) }
-        guard let key = keys.first else { return nil }
-        guard !self.isFull || ledger[key] != nil else {
-            warn("the program has too many batch jobs to record, so a restart repeats this one")
-            return nil
-        }
+        guard let key = keys.first, !self.isFull || ledger[key] != nil else { return nil }
         var entry = BatchLedger.Entry(outputID: ledger.outputID(of: key, proposing: outputID ?? "\(prefix)-\(key)"))
         entry.keys = Set(keys)
         return BatchAttempt(entry: entry, earlier: ledger[key], recorder: self, warn: warn)

@@ -89,7 +89,7 @@ package struct StateComparison {
             self.difference(of: id, hasOtherAggregates).incompatible
         }
         let added: String? = self.program.isQuery && !self.allowsDrop ? self.addedOperators : nil
-        return (changed ?? added ?? self.aggregatedGaps.first).map {
+        return (changed ?? added ?? self.aggregatedGaps.first ?? self.filteredGaps.first).map {
             "cannot resume: \($0); undo the change, start again without the stored state, or pass --keep-state to "
                 + "accept that"
         }
@@ -107,6 +107,14 @@ package struct StateComparison {
             return
                 "\(id) has gained an aggregate earlier, and a new operator aggregates its results, so those would be "
                 + "partial for any window that was open at that change and is still open"
+        }
+    }
+
+    private var filteredGaps: [String] {
+        self.stored.occupiedIDs.sorted().compactMap { id in
+            self.changes[id]?.filtered.first.map {
+                "\(id) gains \($0), which is null in its open windows, so the filter on that value would drop them"
+            }
         }
     }
 

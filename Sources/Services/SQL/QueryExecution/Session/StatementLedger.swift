@@ -109,6 +109,11 @@ final class StatementLedger: StatementComponent {
         if self.skip(earlier, at: offset) { return nil }
         let (caller, keys) = (self.caller(ofJobAt: offset), self.keys(of: draft))
         if earlier == nil { try self.refuseRepetition(of: draft, recorder) }
+        if targets.contains(where: { !$0.isOfFiles || $0.isEnabled("append") }),
+            let doubt = keys.first.flatMap(recorder.doubt(about:))
+        {
+            throw QueryError("job-failed", "the statement at \(self.text.jobName(at: offset)) \(doubt)")
+        }
         var job: FinishedJob?
         defer { if let job, let key = keys.first { recorder.note(self.upstream, of: key, after: job.summary) } }
         guard BatchRepetition(of: earlier, after: self.upstream) != .runForNewInput,
