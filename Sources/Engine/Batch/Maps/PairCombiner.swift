@@ -55,7 +55,8 @@ final class AggregateCombiner: PairCombiner {
     @inline(__always)
     private func type(of pairs: borrowing PairBuffer, _ index: Int) -> CombinableType {
         let value = unsafe pairs.values[index]
-        return CombinableType(value.has(.longInteger) ? pairs.inlineText(value) : value, under: self.kind)
+        let hasText: Bool = value.has(.longInteger) || value.has(.string)
+        return CombinableType(hasText ? pairs.inlineText(value) : value, under: self.kind)
     }
 
     func finish(into rows: inout RowOutput) {
