@@ -158,8 +158,8 @@ struct OutputCommit {
         let list = files.map { #"{"name":"\#($0.name)","bytes":\#($0.bytes)}"# }.joined(separator: ",")
         let bytes = files.reduce(0) { $0 + $1.bytes }
         let columns = files.isEmpty ? self.options.columns.map { #","columns":"\#($0)""# } ?? "" : ""
-        let head = #""run":"\#(stageName)","parts":\#(files.count),"bytes":\#(bytes),"#
-        return #"{\#(head)\#(TextShape(of: self.parts).member)"files":[\#(list)]\#(columns)}"# + "\n"
+        let head = #""run":"\#(stageName)",\#(TextShape(of: self.parts).member)"parts":\#(files.count),"#
+        return #"{\#(head)"bytes":\#(bytes),"files":[\#(list)]\#(columns)}"# + "\n"
     }
 
     /// Writes a small file atomically.

@@ -50,7 +50,7 @@ package struct JobOutput: Sendable {
     private static let lineBytesLimit = 16 << 20
 
     /// The number of bytes to read from `_SUCCESS`, which is enough for the fields that precede its list of files.
-    private static let summaryBytes = 256
+    private static let summaryBytes = 1_024
 
     private let directory: String
     private let disk: any Disk
