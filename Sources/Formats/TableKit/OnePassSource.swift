@@ -9,7 +9,7 @@ package struct OnePassSource: CapableSource {
     package enum Positions: Sendable {
         /// A row number, at which the split can be opened.
         case rows
-        /// An offset in generated text, which depends on the columns that the function describes.
+        /// The block's own offset in generated text, which depends on the columns that the function describes.
         case bytes(columns: @Sendable () throws(ConnectorError) -> String)
     }
 
@@ -68,7 +68,7 @@ package struct OnePassSource: CapableSource {
         /// The unopened splits, or nil after the empty block.
         private var splits: ArraySlice<Split>?
         private var current: (any SourceReader)?
-        /// The position of the current split's first row, or of its next byte.
+        /// The position of the current split's start.
         private var position: Int64 = 0
 
         init(_ source: OnePassSource, _ splits: [Split]?, _ framing: Framing, from start: Int64) {
@@ -78,13 +78,10 @@ package struct OnePassSource: CapableSource {
 
         func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
             while try self.next(into: block) {
-                if case .rows = self.source.positions {
-                    block.position += self.position
-                    return .block
-                }
-                let skipped = Int(max(self.start - self.position, 0))
-                block.position = max(self.position, self.start)
-                self.position += Int64(block.count)
+                block.position += self.position
+                if case .rows = self.source.positions { return .block }
+                let skipped = Int(max(self.start - block.position, 0))
+                block.position = max(block.position, self.start)
                 guard skipped < block.count else { continue }
                 block.count -= skipped
                 if skipped > 0 { unsafe block.base.copyMemory(from: block.base + skipped, byteCount: block.count) }
@@ -106,6 +103,7 @@ package struct OnePassSource: CapableSource {
                 if case .rows = self.source.positions, case let row = self.start - self.position, row > 0 {
                     split = Split(id: split.id, resource: split.resource, start: row, end: split.end, weightBytes: 0)
                 }
+                split.resumedPosition = max(self.start - self.position, 0)
                 self.current = try self.source.base.makeReader(for: split, framing: self.framing)
             }
             return true

@@ -8,12 +8,18 @@ package struct RecordLines {
     private let rules: RecordRules
     private let encoder: JSONRowEncoder
 
-    /// Creates an encoder that follows options such as `:times`, and fails at a value that it would otherwise change.
-    ///
-    /// Set `isAddressed` if checkpoints store offsets in the text, which must then be the same in every release.
-    package init(_ fields: [Field], _ call: ConnectorSettings, isAddressed: Bool = false) {
+    /// What happens to a value whose text in 0.6.0 and earlier lost a part of it, unless an option decides.
+    package enum Losses: Sendable {
+        /// The value is kept if FluentAI can represent it, and is otherwise an error.
+        case avoided
+        case refused
+        case accepted
+    }
+
+    /// Creates an encoder that follows options such as `:times`.
+    package init(_ fields: [Field], _ call: ConnectorSettings, losses: Losses = .avoided) {
         self.fields = fields
-        self.rules = RecordRules(call, isAddressed: isAddressed)
+        self.rules = RecordRules(call, losses: losses)
         self.encoder = JSONRowEncoder(fields.map { Field($0.name, .json) }, isArray: false, keepsNames: true)
     }
 
@@ -31,12 +37,14 @@ private struct RecordRules {
     private let decimals: String?
     private let bytes: String?
     private let floats: String?
-    private let isAddressed: Bool
+    private let allowsFractions: Bool
 
-    init(_ call: ConnectorSettings, isAddressed: Bool) {
-        self.times = call.text("times")
-        self.decimals = call.text("decimals")
-        (self.bytes, self.floats, self.isAddressed) = (call.text("bytes"), call.text("floats"), isAddressed)
+    init(_ call: ConnectorSettings, losses: RecordLines.Losses) {
+        let isLossy: Bool = losses == .accepted
+        self.times = call.text("times") ?? (isLossy ? "millis" : nil)
+        self.decimals = call.text("decimals") ?? (isLossy ? "rounded" : nil)
+        self.bytes = call.text("bytes") ?? (isLossy ? "string" : nil)
+        (self.floats, self.allowsFractions) = (call.text("floats"), losses == .avoided)
     }
 
     /// Throws at the first row that would lose its value.
@@ -132,7 +140,7 @@ private struct RecordRules {
     /// Returns milliseconds, of which those with microseconds have three decimal places.
     private func fractionalInstants(_ column: Column, of field: Field) throws(QueryError) -> Column {
         let (times, help) = (column.int64s, "give the source :times 'text or 'micros to keep them, or :times 'millis")
-        let limit = self.isAddressed ? 0 : UInt64(RecordTime.exactLimit) * 1_000
+        let limit = self.allowsFractions ? UInt64(RecordTime.exactLimit) * 1_000 : 0
         try Self.check(column, of: field, has: "microseconds that would be lost", help: help) {
             times[$0] % 1_000 != 0 && times[$0].magnitude >= limit
         }

@@ -55,8 +55,8 @@ struct TypedRecordSource: CapableSource {
     fileprivate var isStreamed = false
     private var hasSnapshots = false
 
-    /// Whether a stream can resume at an offset in the JSON lines.
-    fileprivate var isAddressed = false
+    /// The flag of ``AddressedLines``, or nil unless a stream's positions are offsets in the JSON lines.
+    fileprivate var offsetFlag: Int64?
 
     init(
         _ files: any FileSource,
@@ -93,7 +93,8 @@ struct TypedRecordSource: CapableSource {
 
     private func streamed() -> any Source {
         var source = self
-        source.isAddressed = self.files != nil || self.hasSnapshots
+        // The position in a connector's table also holds the index of a split.
+        source.offsetFlag = self.files == nil ? 1 << 36 : 1 << 56
         guard self.files != nil else {
             let positions = OnePassSource.Positions.bytes { () throws(ConnectorError) in
                 let conversions = OptionDeclaration.typedValues.map { self.call.text($0.name) ?? "" }
@@ -230,7 +231,8 @@ struct TypedRecordSource: CapableSource {
                 self,
                 table,
                 [(own, first..<first + Self.reservedRows)],
-                weightBytes: split.weightBytes
+                weightBytes: split.weightBytes,
+                resumedPosition: split.resumedPosition
             )
         }
         let runs = try self.runs(of: table)
@@ -253,7 +255,13 @@ struct TypedRecordSource: CapableSource {
             let request = self.request(for: table)
             return .init(file, [metadata] + owned(by: next).flatMap { table.ranges(of: $0.split, for: request) })
         }
-        return try TypedRecordReader(self, table, owned(by: split), weightBytes: split.weightBytes)
+        return try TypedRecordReader(
+            self,
+            table,
+            owned(by: split),
+            weightBytes: split.weightBytes,
+            resumedPosition: split.resumedPosition
+        )
     }
 
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])? {
@@ -261,7 +269,7 @@ struct TypedRecordSource: CapableSource {
         let table = try self.table(resource)
         let isCounted = self.isStreamed || !(table is any NumberedTable)
         let runs = try self.runs(of: table).filter { isCounted || $0.rows.contains(position >> Self.rowShift) }
-        let reader = try TypedRecordReader(self, table, runs, weightBytes: 0)
+        let reader = try TypedRecordReader(self, table, runs, weightBytes: 0, resumedPosition: position)
         let block = SourceBlock(capacity: 1 << Self.rowShift)
         while try reader.poll(into: block) == .block {
             let (row, offset) = (reader.blockRow, Int(position - block.position))
@@ -281,6 +289,7 @@ struct TypedRecordSource: CapableSource {
 private final class TypedRecordReader: SourceReader {
     private let reader: any TableReader
     private let encoder: RecordLines
+    private var addressed: AddressedLines?
 
     /// The splits that remain to be opened, in reverse order.
     private var runs: [TypedRecordSource.Run]
@@ -306,16 +315,16 @@ private final class TypedRecordReader: SourceReader {
         _ source: TypedRecordSource,
         _ table: any Table,
         _ runs: [TypedRecordSource.Run],
-        weightBytes: Int64
+        weightBytes: Int64,
+        resumedPosition: Int64
     ) throws(ConnectorError) {
         let (request, fields) = (source.request(for: table), table.fields)
-        self.encoder = RecordLines(
-            request.columns.map { fields[$0] },
-            source.call,
-            isAddressed: source.isAddressed
-        )
+        let columns: [Field] = request.columns.map { fields[$0] }
+        self.encoder = RecordLines(columns, source.call)
+        self.addressed = source.offsetFlag.map {
+            AddressedLines(columns, source.call, flag: $0, resumedPosition: resumedPosition)
+        }
         self.weightLeft = weightBytes
-        self.nextOffset = source.isStreamed ? 0 : nil
         self.runs = runs.reversed()
         self.rowsLeft = runs.reduce(0) { $0 + Int64($1.rows.count) }
         do { self.reader = try table.makeReader(for: request) } catch { throw ConnectorError(error) }
@@ -368,9 +377,9 @@ private final class TypedRecordReader: SourceReader {
             try self.reader.column(position, rows: nil)
         }
         do throws(QueryError) {
-            try self.encoder.encode(ColumnBatch(columns, count: count)) { bytes in
-                unsafe self.text.append(contentsOf: UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
-            }
+            let batch = ColumnBatch(columns, count: count)
+            self.nextOffset = try self.addressed?.encode(batch, into: &self.text)
+            if self.addressed == nil { try self.encoder.encode(batch, into: &self.text) }
         } catch {
             let place = error.row.flatMap(self.reader.location(ofRow:)) ?? "a row"
             throw QueryError(error.code, "cannot read \(place): \(error.message)", help: error.help)

@@ -19,6 +19,9 @@ public struct Split: Hashable, Sendable {
     /// The size and entity tag with which a remote object was listed, or nil for any other resource.
     package private(set) var version: String?
 
+    /// The position before which a resumed stream discards the records of a split that is read from its start.
+    package var resumedPosition: Int64 = 0
+
     public init(id: SplitID, resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
         self.id = id
         self.resource = resource
@@ -30,14 +33,15 @@ public struct Split: Hashable, Sendable {
     /// Returns the same range under another number, and optionally in a resource with another name.
     package func renumbered(_ index: Int, resource: String? = nil) -> Split {
         let id = SplitID(rawValue: index)
-        return Split(
+        var split = Split(
             id: id,
             resource: resource ?? self.resource,
             start: self.start,
             end: self.end,
             weightBytes: self.weightBytes
         )
-        .with(version: self.version)
+        (split.version, split.resumedPosition) = (self.version, self.resumedPosition)
+        return split
     }
 
     package func with(version: String?) -> Split {

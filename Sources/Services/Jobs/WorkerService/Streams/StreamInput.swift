@@ -375,6 +375,7 @@ final class FileStreamInput: StreamInput {
         let resumes = open == nil && self.isCut(split) && position > split.start
         return { [source = self.source, framing = self.framing] () throws(ConnectorError) in
             var (place, isRewound) = (split, false)
+            if !resumes { place.resumedPosition = position }
             if resumes { isRewound = try source.capabilities.isDocument?(split) ?? false }
             if resumes, !isRewound {
                 place = Split(
