@@ -36,6 +36,7 @@ extension String {
         ("cannot use (distributed-files …): it", "the table"), ("cannot use (distributed-path …): it", "COPY"),
         ("cannot use (distributed-files …): option :", "the option "), (" with (distributed-files …)", ""),
         (":recursive true", "recursive => true"), (":recursive false", "recursive => false"),
+        (" (recursive in SQL)", ""),
         (":encoding \"windows-1252\"", "encoding => 'windows-1252'"), (":overwrite true", "the option overwrite"),
         ("set :overwrite-partitions true", "set the option APPEND to add to them, set OVERWRITE_PARTITIONS"),
         (":format 'avro", "format => 'avro'"),

@@ -151,6 +151,13 @@ import Testing
         #expect(self.relative(all).contains("year/2023/x.txt"))
     }
 
+    @Test func `a matching directory is refused only if its files would be omitted`() throws {
+        let all = try FileFinder.files(of: [self.directory.file("**/*")], isRecursive: nil)
+
+        #expect(self.relative(all).contains("year/2023/x.txt"))
+        #expect(throws: ConnectorError.self) { try FileFinder.files(of: [self.directory.file("*")], isRecursive: nil) }
+    }
+
     @Test func `a non-recursive directory yields only its own files`() throws {
         let found = try FileFinder.files(of: [self.directory.path], isRecursive: false)
 

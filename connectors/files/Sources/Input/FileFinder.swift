@@ -76,9 +76,12 @@ struct FileFinder {
     ) throws(ConnectorError) -> (files: [File], remarks: [String]) {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.readsPipes = readsPipes
+        var skipped: [(pattern: String, directory: String)] = []
         for pattern in patterns {
             try finder.find(pattern)
+            if isRecursive == nil { skipped += finder.skippedDirectories.map { (pattern, $0) } }
         }
+        try finder.checkNothingIsOmitted(in: skipped)
         finder.files.sort { $0.path < $1.path }
         var unique: [File] = []
         unique.reserveCapacity(finder.files.count)
@@ -152,7 +155,6 @@ struct FileFinder {
     private mutating func find(_ text: String) throws(ConnectorError) {
         let start = self.files.count
         if let reason = try self.search(for: text) { throw ConnectorError(.user, retry: .never, reason) }
-        try self.checkSkippedDirectories(text)
         if let warning = try TableLayout.check(self.files[start...], of: text) { self.remarks.append(warning) }
     }
 
@@ -177,11 +179,20 @@ struct FileFinder {
         return roots.contains(where: IncompleteOutput.isEmptyResult) ? nil : self.nothingFound(text)
     }
 
-    /// Throws if a skipped directory has files, unless the program sets `:recursive` explicitly.
-    private func checkSkippedDirectories(_ pattern: String) throws(ConnectorError) {
-        guard self.isRecursive == nil else { return }
-        for directory in self.skippedDirectories where Self.samples(of: [directory], isRecursive: nil).count > 0 {
-            throw Self.undecided(pattern, matches: "the directory '\(directory)'")
+    /// Throws if a skipped directory has a file that no pattern has matched, as `**/*` does by itself.
+    private func checkNothingIsOmitted(in skipped: [(pattern: String, directory: String)]) throws(ConnectorError) {
+        guard !skipped.isEmpty else { return }
+        let found = Set<String>(self.files.map(\.path))
+        var checked: String?
+        for (pattern, directory) in skipped.sorted(by: { $0.directory < $1.directory }) {
+            if let checked, directory.hasPrefix(checked) { continue }
+            var inner = FileFinder(isRecursive: true)
+            inner.isFollowing = true
+            try inner.addAll(in: directory, depth: 0)
+            guard inner.files.allSatisfy({ found.contains($0.path) }) else {
+                throw Self.undecided(pattern, matches: "the directory '\(directory)'")
+            }
+            checked = directory + "/"
         }
     }
 
