@@ -56,11 +56,40 @@ class Tables(harness.WithDirectory):
         self.assertIn(".123456", self.sql("FROM 'parquet'"))
         self.assertEqual(self.sql("FROM 'parquet'"), self.sql("FROM 'in.parquet'"))
 
+    def test_a_stream_keeps_microseconds_and_resumes_after_them(self):
+        self.sql("COPY (SELECT make_timestamp(i * 1000 + (i > 5000)::INT) AS a FROM range(9000) t(i)) TO 'times.parquet'")
+        text = """(define-stream-processor times :source (distributed-files "times.parquet" :format 'parquet) (map :a))"""
+
+        printed = self.printed(text, "--state", "times")
+
+        self.assertEqual(printed, [f"{i}.001" if i > 5000 else str(i) for i in range(9000)])
+        self.assertEqual(self.printed(text, "--state", "times", "--resume"), [])
+
     def test_an_unquoted_empty_cell_is_nil_if_the_table_has_types(self):
         self.write("in.csv", 'a,b,c\n,"",1\n')
         for types, empty in ((":types 'infer", None), (":types {:c 'integer}", None), ("", "")):
             row = json.loads(self.printed(copy(f'"in.csv" :format \'csv :header true {types}', JSON))[0])
             self.assertEqual((row["a"], row["b"]), (empty, ""))
+
+    def test_declared_columns_keep_microseconds(self):
+        self.write("in.jsonl", '{"t": 1704067200001.234}\n')
+        flow = """(define-dataflow d (source s (distributed-files "in.jsonl")) (flow f s (columns :t 'timestamp)) (sink f (stdout)))"""
+        self.assertEqual(self.printed(flow), ['{"t":1704067200001.234}'])
+
+    def test_csv_keeps_an_empty_string_apart_from_nil(self):
+        self.write("in.jsonl", '{"a": "", "b": null}\n')
+        self.printed(copy('"in.jsonl"', """(distributed-path "empty" :format 'csv :header true)"""))
+        self.assertEqual((self.directory / "empty/part-00000").read_text(), 'a,b\n"",\n')
+
+    def test_the_fields_of_a_map_follow_the_names_of_the_header(self):
+        self.write("in.jsonl", '{"cents": 5, "id": 1}\n{"id": 2, "coupon": "SAVE", "cents": 7}\n')
+        sink = """(distributed-path "named" :format 'csv :overwrite true :header %s)"""
+
+        self.printed(copy('"in.jsonl"', sink % '["id" "cents" "coupon"]'))
+
+        self.assertEqual((self.directory / "named/part-00000").read_text(), "id,cents,coupon\n1,5,\n2,7,SAVE\n")
+        for header, cause in ("true", "has the field coupon"), ('["id" "total"]', "the field id at another position"):
+            self.assertIn(cause, self.run_program(copy('"in.jsonl"', sink % header)).stderr)
 
     def test_sql_restores_the_formulas_that_it_has_escaped(self):
         query = """(SELECT unnest(['=1+1', '''=1+1', '''tis', NULL]) AS "@a")"""

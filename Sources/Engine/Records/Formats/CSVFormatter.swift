@@ -13,7 +13,7 @@ struct CSVFormatter {
     /// The number of columns in the current output part, or nil before its first record.
     private var columnCount: Int?
 
-    /// The field names, if the first record was a map.
+    /// The fields of the value's columns, if the first record was a map.
     private var fieldNames: [String] = []
 
     /// This subtask's copy of the sink's columns, for maps that are written without a header.
@@ -61,7 +61,7 @@ struct CSVFormatter {
             try self.beginRow(keyCount: 1, value, to: &buffer)
             try self.appendField(key, to: &buffer)
         }
-        if !value.has(.list) && !value.has(.map) || value.count > 0 { buffer.append(self.separator) }
+        if self.columnCount(of: value) > 0 { buffer.append(self.separator) }
         try self.endRow(value, to: &buffer)
     }
 
@@ -147,6 +147,20 @@ struct CSVFormatter {
 
     private static func fieldCount(of value: Value) -> Int { value.has(.map) || value.has(.list) ? value.count : 1 }
 
+    private func columnCount(of value: Value) -> Int {
+        value.has(.map) ? self.fieldNames.count : Self.fieldCount(of: value)
+    }
+
+    /// Returns the fields of the columns, given the first map, whose fields the header either names or renames.
+    private mutating func fields(startingWith map: Value, keyCount: Int) throws(ValueWalkError) -> [String] {
+        let own: [String] = try Self.keys(of: map)
+        guard let names = self.dialect.names.map({ Array($0.dropFirst(keyCount)) }) else { return own }
+        if own.allSatisfy(names.contains) { return names }
+        guard let moved = zip(own, names).first(where: { $0 != $1 && names.contains($0) })?.0 else { return own }
+        self.mismatch = "the header renames fields by their positions, but has the field \(moved) at another position"
+        throw .headerMismatch
+    }
+
     /// Returns whether a list key is expanded into one column per element.
     ///
     /// If column names are declared, it is expanded unless they leave exactly one column for the key. Otherwise it is
@@ -159,14 +173,16 @@ struct CSVFormatter {
 
     /// Writes the header before the first row, and checks that every later row has the same number of fields.
     private mutating func beginRow(keyCount: Int, _ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
-        let count = keyCount + Self.fieldCount(of: value)
+        if self.columnCount == nil {
+            self.fieldNames = try value.has(.map) ? self.fields(startingWith: value, keyCount: keyCount) : []
+        }
+        let count: Int = keyCount + self.columnCount(of: value)
         if let columnCount = self.columnCount {
             guard count == columnCount, keyCount == self.keyCount else {
                 throw self.reject(keyCount: keyCount, value, columnCount: columnCount)
             }
             return
         }
-        self.fieldNames = try value.has(.map) ? Self.keys(of: value) : []
         let names = self.names(count, keyCount: keyCount)
         guard names.count == count else { throw self.reject(keyCount: keyCount, value, columnCount: names.count) }
         self.columnCount = count
@@ -243,21 +259,24 @@ struct CSVFormatter {
 
     /// Appends the fields of a value and the line terminator.
     ///
-    /// The fields of a map are written in header order.
+    /// The fields of a map are written in header order, and those that it lacks are empty.
     private mutating func endRow(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         switch value.tag {
         case .list: try self.appendFields(value.elements, isFirst: true, to: &buffer)
         case .map:
-            let columnCount = self.keyCount + value.count
-            guard value.count == self.fieldNames.count else {
-                throw self.reject(keyCount: self.keyCount, value, columnCount: columnCount)
-            }
             let keys = try Self.keys(of: value)
+            var writtenCount: Int = 0
             for (index, name) in self.fieldNames.enumerated() {
                 if index > 0 { buffer.append(self.separator) }
-                let place = keys[index] == name ? index : keys.firstIndex(of: name)
-                guard let place else { throw self.reject(keyCount: self.keyCount, value, columnCount: columnCount) }
+                let isInPlace: Bool = index < keys.count && keys[index] == name
+                guard let place = isInPlace ? index : keys.firstIndex(of: name) else { continue }
                 try self.appendField(value.pairs[2 * place + 1], to: &buffer)
+                writtenCount += 1
+            }
+            guard writtenCount >= keys.count else {
+                let extra: String = keys.first { !self.fieldNames.contains($0) } ?? ""
+                self.mismatch = "a record has the field \(extra), which the header lacks"
+                throw .headerMismatch
             }
         default: try self.appendField(value, to: &buffer)
         }
@@ -278,6 +297,8 @@ struct CSVFormatter {
     }
 
     private func appendField(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+        // A reader with types takes an empty cell without quotes for nil.
+        if value.isText, value.count == 0 { return buffer.append(Self.emptyField) }
         if value.isText { return self.append(text: value.text, to: &buffer) }
         var field = ByteBuffer()
         try Self.append(value, to: &field)

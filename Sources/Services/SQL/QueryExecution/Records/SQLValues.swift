@@ -68,7 +68,9 @@ extension Column {
     }
 
     private static func milliseconds(_ microseconds: Int64) -> Value {
-        Value(microseconds / 1_000 - (microseconds % 1_000 < 0 ? 1 : 0))
+        let whole: Int64 = microseconds / 1_000 - (microseconds % 1_000 < 0 ? 1 : 0)
+        guard microseconds % 1_000 != 0, whole.magnitude < RecordTime.exactLimit else { return Value(whole) }
+        return Value(Double(microseconds) / 1_000)
     }
 }
 
