@@ -76,6 +76,12 @@ class MissingValues(WithSales):
             for text in job(BY_SHOP, reduce), streaming:
                 self.assertIn(expected, self.printed(text)[0])
 
+    def test_a_computed_key_with_nil_matches_nothing(self):
+        key = "(lambda (sale) [(get sale :shop) (get sale :cents)])"
+        rows = self.results(f"""(define-dataflow pairs (source a {SOURCE}) (source b {SOURCE})
+            (flow both (join (a {key}) (b {key}))) (sink both (stdout)))""")
+        self.assertEqual(sorted(row["cents"] for row in rows), [1, 3])
+
     def test_the_aggregates_of_a_window_ignore_nil(self):
         [row] = self.results(stream(window(":shop", ":sum (sum :cents) :mean (mean :cents) :least (min :cents) :n (count)")))
         self.assertEqual([row[name] for name in ("sum", "mean", "least", "n")], [4, 2, 1, 3])
@@ -89,6 +95,10 @@ class CorrectPrograms(WithSales):
 
     def test_a_stream_that_does_not_use_time_needs_none(self):
         self.assertEqual(self.printed(stream("(filter :cents) (map :cents)", "")), ["1", "3"])
+
+    def test_a_field_whose_presence_is_tested_may_resemble_another(self):
+        function = "(lambda (sale) (emit (if (contains? sale :shops) (get sale :shops) (get sale :shop)) 1))"
+        self.assertEqual(len(self.printed(job(function))), 3)
 
     def test_a_window_can_have_a_negative_offset(self):
         [row] = self.results(stream(window(":shop", size='"1 d" :offset "-8 h"')))

@@ -26,6 +26,11 @@ class RecordWarnings(harness.WithDirectory):
           (source visits {VISITS} :time :ts) (source payments (distributed-files "payments.jsonl") :time :ts)
           (flow own visits {own}) (flow users (union own payments) {steps}) (sink users (stdout)))""")
 
+    def test_an_absent_flag_leaves_a_stream_healthy(self):
+        log = self.log(f"(define-stream-processor kept :source {VISITS} (filter (lambda (r) (not (get r :deleted)))))")
+
+        self.assertNotIn("unhealthy", log)
+
     def test_a_field_of_any_input_of_a_union_is_not_missing(self):
         either = WINDOW.format("(lambda (r) (or (get r :pages) (get r :cents)))", ":n (count)")
         for arguments in [SUMS], [either], [SUMS, "(map (lambda (r) {:user 1 :pages 2}))"], ["(filter :cents)", "(key-by :user)"]:

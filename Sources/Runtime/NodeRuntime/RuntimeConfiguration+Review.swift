@@ -43,7 +43,9 @@ extension RuntimeConfiguration {
                 .joined(separator: "\n")
             return review
         }
-        let mistakes = checked.diagnostics + program.mistakes + program.mistakenFields()
+        // The step that stands for a view does not have the fields of its changes.
+        let fields: [Diagnostic] = ProgramViews(of: source, feeds: nil).isEmpty ? program.mistakenFields() : []
+        let mistakes = checked.diagnostics + program.mistakes + fields
         let texts = mistakes.filter { $0.severity == .error }.map { DiagnosticRenderer(source: source).text($0) }
         if !texts.isEmpty { review.mistakes = texts.joined(separator: "\n") }
         review.definesStream = program.definesStream(for: submission)

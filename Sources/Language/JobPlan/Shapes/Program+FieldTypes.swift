@@ -40,6 +40,9 @@ struct FieldCheck {
     /// The places of the keys that every record must have, and of the values that have a fallback for nil.
     private var keys: Set<SourceRange> = []
     private var guarded: Set<SourceRange> = []
+
+    /// The fields whose presence the program tests.
+    private var tested: Set<String> = []
     var shapes: [Variable: FieldShape] = [:]
     private var emitted: [FieldShape] = []
     private(set) var diagnostics: [Diagnostic] = []
@@ -237,6 +240,7 @@ struct FieldCheck {
         }
         if builtin == .emit { self.noteKey(arguments[0]) }
         if builtin == .isNil { self.guarded.insert(arguments[0].range) }
+        if builtin == .contains, let name = arguments.last?.constant?.optionText { self.tested.insert(name) }
         let found = arguments.map { self.shape(of: $0) }
         switch builtin {
         case .parseInt where found.count == 2, .parseFloat where found.count == 2: return .common([.number, found[1]])
@@ -303,7 +307,7 @@ struct FieldCheck {
     {
         let place = path.isEmpty ? "" : " in '\(path.joined(separator: "."))'"
         let nearest = Self.nearest(to: name, among: names).map { "did you mean '\($0)'? " } ?? ""
-        let isGuarded = self.guarded.contains(range)
+        let isGuarded = self.guarded.contains(range) || self.tested.contains(name)
         guard !self.resources.isEmpty else {
             let message = "the records of this flow have no field '\(name)'\(place)"
             let help = "\(nearest)Their fields are \(names.joined(separator: ", "))"

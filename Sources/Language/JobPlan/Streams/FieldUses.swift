@@ -56,6 +56,8 @@ package struct FieldUses: Sendable {
             if let last = terms.last, let name = self.field(last) { self.alternatives[name, default: []] += tried }
         case .builtin(.isNil, let arguments):
             if let name = self.field(arguments[0]) { self.guarded.insert(name) }
+        case .builtin(.contains, let arguments):
+            if let name = Self.name(arguments.last?.constant) { self.guarded.insert(name) }
         case .builtin(.assoc, let arguments): self.written.formUnion(Self.assignedNames(arguments).compactMap { $0 })
         case .map(let entries): self.written.formUnion(entries.compactMap { Self.name($0.key.constant) })
         case .constant(.map(let entries)): self.written.formUnion(entries.compactMap { Self.name($0.key) })

@@ -18,7 +18,7 @@ extension DataflowLowering {
         let check = JoinKeyCheck(join: "the \(name) at \(place)", warnings: self.environment.limits.warnings)
         let keys = [(join.leftKeys, false), (join.rightKeys, true)].map { values, isRight in
             values.enumerated().map { element, value in
-                var output = RecordOutput(value, .optionalKey, for: name)
+                var output = RecordOutput(value, .matchedKey, for: name)
                 output.joinKey = check.map { ($0, element, isRight) }
                 return output
             }

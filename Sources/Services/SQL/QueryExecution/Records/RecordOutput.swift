@@ -13,6 +13,8 @@ struct RecordOutput: Sendable {
         case key
         /// The canonical key encoding, or NULL for nil.
         case optionalKey
+        /// The same, and also NULL for a list that has nil as an element.
+        case matchedKey
         /// An order-preserving encoding, whose byte order matches the order of `sort`.
         case order
         /// A flag that is NULL if the value is nil.
@@ -99,6 +101,7 @@ struct RecordOutput: Sendable {
         switch self.encoding {
         case .optionalKey where value.has(.nil), .extreme where value.has(.nil), .element where value.has(.nil):
             rows.appendNull()
+        case .matchedKey where Self.hasNil(value): rows.appendNull()
         case .fieldNames where !value.has(.map): rows.appendNull()
         case .presence(let isCondition):
             if isCondition ? value.isTruthy : !value.has(.nil) { rows.append(word: 1) } else { rows.appendNull() }
@@ -112,7 +115,7 @@ struct RecordOutput: Sendable {
 
     private func write(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         switch self.encoding {
-        case .key, .optionalKey: try ValueCodec.encodeKey(value, into: &buffer)
+        case .key, .optionalKey, .matchedKey: try ValueCodec.encodeKey(value, into: &buffer)
         case .order: try ValueCodec.encodeOrder(value, into: &buffer)
         case .ranked, .extreme:
             let isFirst = self.encoding == .extreme(isMinimum: true) && value.has(.float) && value.float.isNaN
@@ -130,6 +133,10 @@ struct RecordOutput: Sendable {
         case .fieldNames: try RecordPadding.appendNames(of: value, to: &buffer)
         default: try ValueCodec.encode(value, into: &buffer)
         }
+    }
+
+    private static func hasNil(_ key: Value) -> Bool {
+        key.has(.nil) || key.has(.list) && (0..<key.count).contains { key.elements[$0].has(.nil) }
     }
 
     private static func append(number value: Value, to rows: RowBuilder) -> Bool {

@@ -191,8 +191,17 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
         let text =
             "no record\(records) has the field \(names.joined(separator: " or "))\(example)"
             + Flow.suggestion(for: absent, examples: flow.exampleFields)
+        if !edge.isExternal, rated[.fault] != nil, Self.mayBeOptional(absent, on: edge, flow) {
+            return HealthWarning(.mismatch, .note, text + "; if it is optional, give it a default")
+        }
         let severity = edge.isExternal ? Self.severity(ofAbsent: absent, undeclared: flow.exampleFields) : .problem
         return HealthWarning(.mismatch, rated[.fault] == nil ? .note : severity, text)
+    }
+
+    /// Returns whether nothing suggests a mistake: records pass, and the fields are no keys and resemble no others.
+    private static func mayBeOptional(_ absent: [String], on edge: StreamGraph.Edge, _ flow: Flow) -> Bool {
+        flow.passed > 0 && edge.probe?.uses.keys.isDisjoint(with: absent) == true
+            && Flow.suggestion(for: absent, examples: flow.exampleFields).isEmpty
     }
 
     /// Rates absent SQL columns, which are merely optional unless the records have them under other names.

@@ -18,6 +18,8 @@ package struct ProgramViews: Sendable {
         (self.catalog, self.feeds) = (PinnedObjects(in: program.bytes).catalog, feeds)
     }
 
+    package var isEmpty: Bool { !self.catalog.objects.contains { $0.kind == .materializedView } }
+
     /// Returns the name of the map whose changes stand for a view.
     static func mapName(of view: ObjectKey) -> String { Self.prefix + view.name }
 
