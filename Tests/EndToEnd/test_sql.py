@@ -379,6 +379,16 @@ class Cluster(WithCluster):
         super().setUpClass()
         cls.revenue = write_shop(cls)
 
+    def test_a_relative_path_that_means_other_files_to_the_client_is_refused(self):
+        for folder in "", "1/", "2/", "3/":
+            self.write(folder + "own.csv", "n\n1\n")
+        body = {"source": "COPY (FROM 'own.csv') TO 'own' (FORMAT json)", "name": "own.sql"}
+
+        status, reply = self.post(**body, directory=str(self.directory))
+
+        self.assertEqual(status, 422, reply)
+        self.assertIn("give the absolute path", str(reply))
+
     def post(self, **body):
         status, reply = self.alive().request("POST", "/v1/jobs", json.dumps(body))
         return status, json.loads(reply)

@@ -39,6 +39,9 @@ package struct SubmissionDocument: Codable, Sendable {
     /// Whether the streams keep state that other definitions have computed.
     package var keepState: Bool?
 
+    /// The client's working directory, with which the meaning of relative paths is compared.
+    package var directory: String?
+
     /// The job to run on its own, or nil to run the whole program.
     ///
     /// `options` holds its evaluated options, in an encoding specific to this version of Weir.

@@ -219,6 +219,8 @@ struct SubmitCommand: ToolCommand {
             self.settings
         )
         submission.on = self.on
+        // A job that is continued has read the nodes' files before.
+        if self.from == nil { submission.directory = FileManager.default.currentDirectoryPath }
         submission.replace = self.replace
         submission.restarts = self.restarts.map { UInt32(clamping: $0) }
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }

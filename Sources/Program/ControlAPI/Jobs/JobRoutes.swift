@@ -62,6 +62,9 @@ struct JobRoutes {
     struct Candidate {
         var program: JobSubmission
         let review: ProgramReview
+
+        /// The working directory of the client, if it has named one.
+        var directory: String?
         var deployment = JobDeployment()
     }
 
@@ -155,7 +158,12 @@ struct JobRoutes {
         }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FilesClient(self.node).locality(of: candidate.review, among: nodes)
-        let paths = await FilesClient(self.node).explainRelativePaths(of: candidate.review, among: nodes)
+        let paths: [String]
+        let files = FilesClient(self.node)
+        switch await files.relativePaths(of: candidate.review, from: candidate.directory, among: nodes) {
+        case .remarks(let remarks): paths = remarks
+        case .ambiguous(let reason): throw Problem(.unprocessableContent, reason)
+        }
         do { candidate.deployment = try await self.deployment(of: candidate.program, candidate.review) } catch {
             throw (error as? ReplacementRefusal)?.problem ?? error
         }
@@ -209,11 +217,7 @@ struct JobRoutes {
         } catch {
             throw Problem(.badRequest, "\(error)")
         }
-        program.restart = RestartPolicy(
-            limit: body.restarts,
-            delay: body.restartDelay.map { Int64($0) },
-            longestDelay: body.longestRestartDelay.map { Int64($0) }
-        )
+        program.restart = Self.restartPolicy(of: body)
         (program.startsOver, program.keepsState) = (body.fromStart ?? false, body.keepState ?? false)
         program.job = body.job ?? ""
         program.optionValues = Array(body.options ?? Data())
@@ -243,7 +247,15 @@ struct JobRoutes {
             throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }
         found.warnings += try await self.reviews.viewWarnings(about: program)
-        return Candidate(program: program, review: found)
+        return Candidate(program: program, review: found, directory: body.directory)
+    }
+
+    private static func restartPolicy(of body: SubmissionDocument) -> RestartPolicy {
+        RestartPolicy(
+            limit: body.restarts,
+            delay: body.restartDelay.map { Int64($0) },
+            longestDelay: body.longestRestartDelay.map { Int64($0) }
+        )
     }
 
     private static func checkSize(of program: JobSubmission) throws {
@@ -302,6 +314,8 @@ struct JobRoutes {
     private static func digest(of submission: SubmissionDocument) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
+        var submission = submission
+        submission.directory = nil
         let digest = Digest(of: Array(try encoder.encode(submission)))
         return Data(digest.bytes).base64EncodedString()
     }
