@@ -26,6 +26,17 @@ class Numbers:
         for n in range(position + position % 2, int(pathlib.Path("limit").read_text()), 2):
             yield eval({"rows": "n, [{'split': split, 'n': n}]"}.get(self.shape, self.shape))
 
+class Queue:
+    """Each file in the folder `queue` is a message."""
+    def __init__(self, table): self.receipts = []
+    def read(self, split, position):
+        for position, path in enumerate(sorted(pathlib.Path("queue").iterdir()), position):
+            self.receipts.append((position, path))
+            yield position, [(split, int(path.name))]
+        while True: yield None
+    def acknowledge(self, split, position):
+        while self.receipts and self.receipts[0][0] < position: self.receipts.pop(0)[1].unlink()
+
 class Lines:
     def __init__(self, table): self.path, self.rows = pathlib.Path(table.properties["path"]), []
     def write(self, batch): self.rows += batch.to_pylist()
@@ -83,6 +94,16 @@ class PythonTables(python_tools.WithPython):
 
         self.assertEqual(self.rows(NUMBERS % ("", "") + "SELECT split, count(*), max(n) FROM numbers GROUP BY 1 ORDER BY 1"),
                          ["a,5000,9998", "b,5000,9998"])
+
+    def test_a_drained_stream_acknowledges_its_queue_by_default(self):
+        self.write("queue/1", "")
+        job = self.write("queue.sql", """CREATE TABLE q (split TEXT, n BIGINT)
+            WITH (connector = 'python', class = 'tables.py:Queue', follow = true); FROM q""")
+
+        done = self.weir("run", job, "--until-idle", "500ms", "--drain")
+
+        self.assertRegex(done.stdout, r"0 +\| +1")
+        self.assertEqual(os.listdir(self.directory / "queue"), [])
 
     def test_a_source_may_yield_tuples_and_arrow(self):
         for shape, count in ("[(split, n)]", 10), ('pa.table({"n": [n] * 3000, "split": [split] * 3000})', 30000):

@@ -432,7 +432,8 @@ struct StreamRunner {
     /// Stops the stream, after a final checkpoint if it has a checkpoint store and is not draining.
     private mutating func requestStop(_ now: Int64) {
         self.isStopRequested = true
-        if self.isSuspending {
+        // The checkpoint at the end of a drain follows the closing of the readers, which can then acknowledge nothing.
+        if self.isSuspending || self.job.options.store != nil && self.job.options.identity.acknowledges {
             self.perform(self.coordinator.step(.stopRequested(now: now)))
         } else {
             self.stop()

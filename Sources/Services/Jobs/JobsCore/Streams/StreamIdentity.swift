@@ -42,6 +42,9 @@ package struct StreamIdentity: Hashable, Sendable {
     /// Whether the stream writes to another system or acknowledges a queue, so that a new start would do harm.
     package var needsState: Bool = false
 
+    /// Whether a source's reader acknowledges the records of each complete checkpoint.
+    package var acknowledges: Bool = false
+
     package init() {}
 
     /// The keys of the routes, sorted.

@@ -46,7 +46,7 @@ package struct StreamCalls: Sendable {
             let inputs: [Address] = self.addresses(call, parameters)
             let isQueue: Bool = call.name == StoreConnector.queue.rawValue
             let read: ConnectorTraits.NewJobInput = isQueue ? .later : self.traits(of: call).newJobInput(call)
-            if read == .unacknowledged { identity.needsState = true }
+            if read == .unacknowledged { (identity.needsState, identity.acknowledges) = (true, true) }
             identity.sources[name] = Self.hash(inputs.map(\.resource).joined(separator: "\0"))
             for (sink, addresses, evidence) in outputs {
                 identity.routes += inputs.map { input in
