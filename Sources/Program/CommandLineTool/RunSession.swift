@@ -69,7 +69,7 @@ struct RunSession {
             guard problems.isEmpty else { return self.refuse(problems) }
             let usesState = file.program.keepsData || file.program.definesRaftNode
             let unheeded =
-                usesState ? streamOptions.filter { !["--state", "--allow-duplicates"].contains($0) } : streamOptions
+                usesState ? streamOptions.filter { !Self.dataOptions.contains($0) } : streamOptions
             guard unheeded.isEmpty || file.program.definesStream else {
                 return self.refuse([Self.refusal(of: unheeded, in: file.source.name)])
             }
@@ -111,6 +111,9 @@ struct RunSession {
             return self.finish(state, jobs: [], failure: error.message, diagnostics: file.warnings.json)
         }
     }
+
+    /// The options of streams that also apply to stored data and actors.
+    private static let dataOptions: [String] = ["--state", "--allow-duplicates", "--allow-drop"]
 
     /// Reads and runs a file of SQL statements.
     ///

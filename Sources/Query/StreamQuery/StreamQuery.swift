@@ -97,11 +97,21 @@ package struct StreamQuery: Sendable {
         /// The texts of the lookups and join conditions that produce the rows, by the description that a warning uses.
         package var definitions: [String: Set<String>] = [:]
 
-        /// The producer's columns that the edge's filters may read, or nil if that can be any of them.
-        var filteredColumns: Set<Int>? {
-            let conditions: [[Expression]] = self.steps.map { if case .filter(let all, _) = $0 { all } else { [] } }
-            guard conditions.dropFirst().allSatisfy(\.isEmpty) else { return nil }
-            return Set((conditions.first ?? []).flatMap(\.columnIDs))
+        /// Returns whether a filter may read a column of the producer, or a value that derives from it.
+        func filters(by column: Int) -> Bool {
+            // After a step that is not traced, any column may derive from it.
+            var derived: Set<Int>? = [column]
+            func reads(_ expression: Expression) -> Bool { derived?.isDisjoint(with: expression.columnIDs) != true }
+            for step in self.steps {
+                switch step {
+                case .filter(let conditions, let output):
+                    if conditions.contains(where: reads) { return true }
+                    derived = derived.map { known in Set(output.indices.filter { known.contains(output[$0]) }) }
+                case .project(let values): derived = Set(values.indices.filter { reads(values[$0]) })
+                case .expand, .unnest, .transform, .lookup: derived = nil
+                }
+            }
+            return false
         }
 
         package init(from producer: Producer) {
@@ -185,9 +195,7 @@ extension StreamQuery {
         else { return [] }
         let edges: [Edge] = self.stages.flatMap(\.edges).filter { $0.producer == .stage(index) }
         // The calls follow the keys and the two bounds of the window.
-        let tested = zip(calls, (keys.count + 2)...).filter { _, column in
-            edges.contains { $0.filteredColumns?.contains(column) ?? true }
-        }
+        let tested = zip(calls, (keys.count + 2)...).filter { _, column in edges.contains { $0.filters(by: column) } }
         return Set(tested.map(\.0))
     }
 }

@@ -32,11 +32,12 @@ extension StreamMapStage {
         let rule: TombstoneRule = self.functions.output.tombstones
         guard rule != .skip, unsafe message.key != nil else { return self.metrics.steps.filtered += 1 }
         guard rule != .undecided else {
-            throw .undecodable(
-                reason: "the message is a tombstone, and the stream selects records or replaces their keys before it "
-                    + "writes a topic, so a forwarded key could leak and a skipped one would stay; add :tombstones "
-                    + "false to the source to skip tombstones, or :tombstones true to receive them as nil",
-                RecordPlace(resource: self.splitName(split), offset: message.position)
+            throw .unreadable(
+                resource: self.splitName(split),
+                reason: "the message at offset \(message.position) is a tombstone, and the stream selects records or "
+                    + "replaces their keys before it writes a topic, so a forwarded key could leak and a skipped one "
+                    + "would stay; add :tombstones false to the source to skip tombstones, or :tombstones true to "
+                    + "receive them as nil"
             )
         }
         let time: Int64

@@ -57,7 +57,9 @@ struct StateLocation {
     /// Gives the state of each renamed stream its new name.
     func followRenames(in directory: String, of streams: () -> [String: StreamIdentity]) throws(ConnectorError) {
         let all: [Stored] = Self.states(in: directory)
-        var unclaimed: [Stored] = all.filter { !self.names.contains($0.stream) && self.mayContinue($0) }
+        // Programs may share a directory of the user's, but a default directory belongs to the streams in it.
+        let isOwn: Bool = directory.hasPrefix(Self.standardRoot + "/")
+        var unclaimed: [Stored] = all.filter { !self.names.contains($0.stream) && (isOwn || self.mayContinue($0)) }
         let new: [String] = self.names.filter {
             (try? LocalDisk().list("\(directory)/\($0)")) == nil && !$0.contains("/")
         }

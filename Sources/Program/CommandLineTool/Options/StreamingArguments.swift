@@ -82,7 +82,7 @@ struct StreamingArguments: ParsableArguments {
     @Flag(help: "Fire all open windows when stopping, as if the end of the input had been reached.")
     var drain = false
 
-    @Flag(help: "With --resume, drop state that is incompatible with the changed program.")
+    @Flag(help: "Drop stored state that is incompatible with the changed program.")
     var allowDrop = false
 
     @Flag(help: ArgumentHelp(Self.keepStateHelp))

@@ -17,6 +17,10 @@ struct JobDocumentReport {
         if let reason = self.startupReason { text.add("  \(reason)") }
         text.add(self.restarts)
         text.add(self.health())
+        for warning in self.job.health?.warnings ?? []
+        where warning.severity == .note && [.lateRecords, .rejectedRecords].contains(warning.kind) {
+            for line in Self.wrapped(PlainText.line(warning.text)) { text.add("  \(line)") }
+        }
         if let workers = self.job.workers {
             let nodes = Set(workers).sorted().map(String.init)
             let count = workers.count == 1 ? "a worker" : "\(workers.count) workers"

@@ -90,8 +90,8 @@ package struct StateComparison {
         }
         let added: String? = self.program.isQuery && !self.allowsDrop ? self.addedOperators : nil
         return (changed ?? added ?? self.aggregatedGaps.first ?? self.filteredGaps.first).map {
-            "cannot resume: \($0); undo the change, start again without the stored state, or pass --keep-state to "
-                + "accept that"
+            "cannot resume: \($0); undo the change, pass --keep-state to accept that, or start again with "
+                + "--from-start, after removing the state directory or cancelling the job"
         }
     }
 
@@ -135,8 +135,13 @@ package struct StateComparison {
                 + "then cannot be detected"
         }
         let hasChanged: Bool = now[owner]?.contains { name, hash in before[owner]?[name] ?? hash != hash } == true
-        guard hasChanged || kept.contains(where: { Self.hasOtherSelection($0, from: before, to: now) })
-        else { return nil }
+        guard hasChanged || kept.contains(where: { Self.hasOtherSelection($0, from: before, to: now) }) else {
+            guard kept.contains(where: { self.difference(of: $0, false).all.contains(CodeFingerprint.lookupRows) })
+            else { return nil }
+            return
+                "resumes after a lookup table changed, and its state has the records before checkpoint \(self.number) "
+                + "with the earlier rows"
+        }
         return "resumes with a changed program, and its state has the records before checkpoint \(self.number) as the "
             + "earlier program processed them"
     }

@@ -33,7 +33,8 @@ final class SinkClaim: Sendable {
         }
         self.advice =
             options.ownJob == nil
-            ? "resume that run with its --state directory and --resume" : "resume its job with --replace or --from"
+            ? "resume that run with its --state directory and --resume"
+            : "resume its job with --from, under the stream's earlier name"
         self.state = Mutex(State(isExclusive: recovery.start.state == nil && !options.startsOver))
     }
 
