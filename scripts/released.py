@@ -21,6 +21,8 @@ MAPS = {"settings/limit": "5", "many/key-1": "value 1", "many/key-200": "value 2
 
 # Where a node tells what shop.fl has left.
 SHOP_PATHS = ["/v1/maps/stock", "/v1/queues/orders", "/v1/actors/cart/ann", "/v1/actors/cart/bob"]
+
+# The dead letter that this run leaves makes it fail.
 SHOP_RUN = ["run", "shop.fl", "-Dlater=1ms", "--state", "shop"]
 RAFT_RUN = ["run", "raft.fl", "--state", "raft"]
 

@@ -89,7 +89,7 @@ import WireFormat
                 + #""inputRecords":1234567,"mappedPairs":9000000,"shuffledRows":86,"shuffledBytes":2752,"#
                 + #""reducedKeys":43,"outputRecords":43,"#
                 + #""outputBytes":512,"spilledBytes":0,"spilledRuns":0,"rejectedRecords":1,"rejectedExamples":["bad \"line\""],"#
-                + #""seconds":2.0,"failure":null,"health":{"status":"healthy","#
+                + #""seconds":2.0,"failure":null,"health":{"status":"healthy","reason":null,"#
                 + #""warnings":[{"kind":"rejected-records","severity":"note","#
                 + #""text":"1 record was rejected because of decoding or evaluation errors"}]}}],"#
                 + #""seconds":2.1,"cpuSeconds":3.7,"peakResidentBytes":100663296,"#

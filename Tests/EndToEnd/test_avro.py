@@ -382,8 +382,7 @@ class AvroTopics(WithFixtures):
     def test_a_job_skips_other_protobuf_types(self):
         topic = self.topic(MESSAGES["orders"] + MESSAGES["lines"])
         source = f"""(kafka-topic "{topic}" :brokers "{self.address}" :format 'protobuf :registry "{self.registry.url}" :message "Order")"""
-        self.losses(self.write("ids.fl", f"(define-stream-processor ids :source {source} :on-error 'skip (map :id))"), *ONCE)
-        self.assertEqual(self.output.split(), ["-1", "0", "2"])
+        self.assertEqual(self.printed(f"(define-stream-processor ids :source {source} :on-error 'skip (map :id))", *ONCE), ["-1", "0", "2"])
 
     def test_a_protobuf_type_that_the_descriptor_set_lacks_is_reported(self):
         topic = self.topic([(b"", b"\0\0\0\0\1\2\x40", b"")])

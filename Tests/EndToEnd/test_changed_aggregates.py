@@ -187,7 +187,9 @@ class LocalRuns(harness.WithDirectory):
                     (flow hours minutes (window (tumbling-window "1 h") (group-by :city (aggregate :n (sum :a))))) (sink hours {SINK}))"""
         self.resume("job.fl", job % ("a", "b"), [trip(1, "Oslo"), trip(70, "Oslo")])
 
-        self.assertRegex(self.resume("job.fl", job % ("b", "a"), [], code=1), r"the field :a of minutes/window.* hours/window\(city\) mixes")
+        log = self.resume("job.fl", job % ("b", "a"), [], code=1)
+
+        self.assertRegex(log, r"the field :a of minutes/window.* hours/window\(city\) mixes")
 
     def test_a_changed_body_of_a_function_is_refused_unless_it_only_filters(self):
         file, _, text = TUMBLE

@@ -39,7 +39,8 @@ class ClosedNode(harness.WithCluster):
             return [nodes.Node(harness.WEIR, cls.directory / "node", options=nodes.SQL).start()]
 
     def get(self, node, user, path):
-        return received(user, int(node.http.split(":")[-1]), f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
+        request = f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+        return received(user, int(node.http.split(":")[-1]), request.encode())
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can connect as another user")
     def test_another_user_is_refused_until_it_is_in_the_group(self):
@@ -57,7 +58,8 @@ class ClosedNode(harness.WithCluster):
         self.assertEqual([self.get(shared, user, "/v1/nodes").split()[1] for user in (OTHER, 1)], [b"200", b"403"])
 
     def test_the_kafka_password_of_the_node_goes_to_no_other_broker(self):
-        text = f"""(define-mapreduce j :input (kafka-topic "t" :brokers "127.0.0.1:{self.port}") :output (stdout) :map (lambda (r) (emit r 1)))"""
+        text = f"""(define-mapreduce j :input (kafka-topic "t" :brokers "127.0.0.1:{self.port}")
+            :output (stdout) :map (lambda (r) (emit r 1)))"""
 
         done = self.weir("submit", self.write("other.fl", text), "--wait", check=False)
 

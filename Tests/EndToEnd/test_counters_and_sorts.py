@@ -191,7 +191,7 @@ class SortedValues(Jobs):
     def test_the_step_limit_grows_with_the_values_but_ends_a_loop(self):
         many = '(lambda (line) (for (i (range 100)) (emit "all" 1)))'
         once = "(lambda (key values) (emit key (reduce + values)))"
-        often = "(lambda (key values) (for (i (range 1000000)) (reduce + values)))"
+        often = "(lambda (key values) (for (i (range 1000000)) (reduce + values)) (emit key 1))"
 
         self.summary(self.program(f":map {many} :reduce {once}"), "--step-limit", "250000")
 

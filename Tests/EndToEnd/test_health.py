@@ -162,7 +162,7 @@ class Health(WithHealth):
         for number in 1, 2:
             self.write(f"log-{number}", f"line of {number}\nunfinished")
         program = f"""(define-stream-processor copy :time (lambda (line) 1) :sink (distributed-path "{self.directory}/copy")
-          :source (distributed-files "{self.directory}/log-*" :format 'text :follow true))"""
+          :source (distributed-files "{self.directory}/log-*" :format 'text :follow true :allow-partial true))"""
         job = self.submit("copy.fl", program, "--workers", "2", "--parallelism", "2")
         self.until(lambda: "2 records in" in self.weir("job", job).stdout, "both files are read")
 

@@ -45,10 +45,11 @@ class IcebergCommits(lake.WithCatalog):
         self.stream(3)
         self.assertEqual(self.ids(), [1, 2, 3])
 
-    def test_a_fresh_run_ignores_the_marker_of_an_old_run(self):
+    def test_a_fresh_run_needs_an_option_and_then_ignores_the_marker_of_an_old_run(self):
         self.stream(1)
         self.stream(2)
-        self.assertIn("appears twice", self.job(STREAM, "--state", "other", *IDLE).communicate(timeout=WAIT_SECONDS)[1])
+        self.assertIn("--from-start", self.finish(self.job(STREAM, "--state", "other", *IDLE), (1,)))
+        self.finish(self.job(STREAM, "--state", "other", "--from-start", *IDLE))
         self.assertEqual(self.ids(), [1, 1, 2, 2])
 
     def test_a_commit_with_an_unknown_outcome_takes_effect_once(self):
@@ -200,12 +201,12 @@ class IcebergCommits(lake.WithCatalog):
 
     def test_a_stream_commits_at_its_interval_and_when_it_stops(self):
         self.add(1)
-        for count, options in [(1, []), (2, STATE)]:
+        for count, options in [(1, ["--no-state"]), (2, [*STATE, "--from-start"])]:
             job = self.job(STREAM.replace("'shop.t'", "'shop.t', commit_interval = '100 ms'"), *options)
             eventually(lambda count=count: self.snapshot_count() == count, "the stream commits")
             job.terminate()
             self.finish(job, (0, 143))
-        self.finish(self.job(STREAM, *IDLE))
+        self.finish(self.job(STREAM, "--no-state", "--from-start", *IDLE))
         self.assertEqual(self.ids(), [1, 1, 1])
 
     def test_a_stored_checkpoint_is_delivered_after_the_schema_has_changed(self):

@@ -176,7 +176,7 @@ class IcebergChanges(lake.WithCatalog):
             "snapshots", "snapshot-log", "refs", "current-snapshot-id", "last-sequence-number", "last-updated-ms", "properties"})
         self.assertEqual(self.metadata["snapshots"][:1], before["snapshots"])
         for key, _ in self.metadata["properties"].items() ^ before["properties"].items():
-            self.assertRegex(key, r"^weir\.(stream|snapshot|batch)\.")
+            self.assertRegex(key, r"^weir\.(stream|snapshot|batch|input)\.")
 
     def test_a_file_of_another_size_names_the_manifest(self):
         self.insert(1)

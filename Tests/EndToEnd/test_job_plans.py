@@ -54,7 +54,7 @@ class JobPlans(harness.WithCluster):
         plan = self.plan("changed.fl", fluent("changed", steps="(map (lambda (click) (assoc click :page 1)))", pattern="a*"))
 
         self.assertEqual(plan["source", "distributed-files"][0], "changed")
-        self.assertIn("the code of a step changed, so it mixes keys or values", plan["state", "window"][1])
+        self.assertIn("the code of a step changed, so the new job fails unless this state is empty", plan["state", "window"][1])
 
     def test_a_changed_filter_is_named(self):
         self.deploy("filtered.fl", fluent("filtered"))

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import socket
 import struct
 import subprocess
@@ -48,16 +49,17 @@ class KafkaFootprint(topic_streams.WithTopics):
         self.log = self.finish("copy", COPY.format(source))
         after = self.snapshot()
         lineage = (self.folder / "copy/copy/lineage").read_text().strip()
-        return {name.replace(lineage, "ID") for name in before | after if before.get(name) != after.get(name)}
+        changed = {name.replace(lineage, "ID") for name in before | after if before.get(name) != after.get(name)}
+        return {re.sub(r"(?<=weir-input-)\w+", "HASH", name) for name in changed}
 
     def consume(self, group):
         command = ["kcat", "-b", self.address, "-X", "auto.offset.reset=earliest", "-e", "-q", "-G", group, "a"]
         subprocess.run(command, check=True, capture_output=True, timeout=WAIT_SECONDS)
         self.send("a", [{"n": 3}])
 
-    def test_a_stream_changes_only_its_output_and_its_marker(self):
+    def test_a_stream_changes_only_its_output_and_its_markers(self):
         self.consume("weir")
-        self.assertEqual(self.changes('"a"'), {"records of out", "group weir-copy-output-ID"})
+        self.assertEqual(self.changes('"a"'), {"records of out", "group weir-copy-output-ID", "group weir-input-HASH"})
 
     def test_offsets_are_published_only_after_the_group_of_another_application_is_deleted(self):
         self.consume("shop")

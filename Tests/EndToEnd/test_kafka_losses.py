@@ -87,14 +87,15 @@ class KafkaLosses(topic_streams.WithTopics):
                     broker.delete_topic(self.address, "out")
                     self.create(out=1)
                 self.produce('a|{"id":1}\n')
-                warnings.append("was recreated" in self.log(COPY.format(sink), *ONCE, "--state", f"state-{number}", *["--resume"][:run]))
+                options = "--state", f"state-{number}", "--resume" if run else "--from-start"
+                warnings.append("was recreated" in self.log(COPY.format(sink), *ONCE, *options))
 
             self.assertEqual(warnings, [False, False, True], sink)
 
     def test_a_prefixed_partitioner_places_keys_alike_with_any_number_of_workers(self):
         self.create(**{"in": 1, "out": 7})
         self.produce("".join(f"k{n}|{json.dumps({'id': n})}\n" for n in range(20)))
-        for name, options in [("one", []), ("two", WORKERS)]:
+        for name, options in [("one", []), ("two", [*WORKERS, "--from-start"])]:
             self.finish(name, COPY.format(':properties {"topic.partitioner" "consistent"}'), *options)
         places = subprocess.check_output(["kcat", "-C", "-b", self.address, "-t", "out", "-e", "-q", "-f", "%k:%p\n"]).split()
         self.assertEqual((len(places), len(set(places))), (40, 20))

@@ -105,7 +105,7 @@ class KafkaRecords(topic_streams.WithTopics):
         self.create(**{"in": 1, "out": 3})
         self.produce([(b"k", record) for record in [{"p": 3}, {"p": -1}, {"p": "1"}, {}, None, {"p": 2}]])
         sink, policy = ':partition-by :p :headers {"h" "v"}', ':on-error (dead-letter (distributed-path "{}")) (map (lambda (r) r))'
-        self.assertIn("partition 3 does not exist", self.failure(stream("", sink), *ONCE))
+        self.assertIn("partition 3 does not exist", self.failure(stream(":tombstones false", sink), *ONCE))
 
         for name, options in [("plain", ONCE), ("exact", [*ONCE, "--state", "state", *WORKERS])]:
             self.log(stream(":tombstones true", sink, policy.format(name)), *options)

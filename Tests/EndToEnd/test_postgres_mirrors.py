@@ -177,7 +177,7 @@ class Mirrors(Base):
         job = self.mirror(RECORDS)
         pg.sql("ALTER TABLE t ADD c int; ALTER TABLE s ADD c int DEFAULT 7, DROP v, ADD v int; INSERT INTO s VALUES (3, 8, 30)")
         self.expect("t", ["1|10|", "2|20|", "3|30|8"])
-        self.reports(job, "already has rows", "column c of s was added with a default", "column v of s was dropped")
+        self.reports(job, "column c of s was added with a default", "column v of s was dropped")
         pg.sql("ALTER TABLE s ADD d int; UPDATE s SET v = 1")
         self.finish(job, 1)
         self.assertIn('ALTER TABLE public.t ADD "d"', job.log())

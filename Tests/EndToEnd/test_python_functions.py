@@ -222,13 +222,13 @@ class PythonFunctions(WithCode):
 
         self.assertLess(len(self.lines("paced")), 2_048)
 
-    def test_changed_code_before_stored_state_causes_a_warning(self):
+    def test_changed_code_before_stored_state_is_refused(self):
         script = function("double") + NUMBERS % ", follow = true" + "SELECT sum(double(x)) FROM t;"
         run = ["run", self.write("job.sql", script), "--state", "changed", "--resume", "--until-idle", "200ms"]
         self.weir(*run)
         self.write("code.py", CODE.replace("2 * x", "3 * x"))
 
-        self.assertIn("the function double changed since", self.weir(*run).stderr)
+        self.assertIn("the function double changed since", self.weir(*run, code=1).stderr)
 
 
 class PythonFailures(WithCode):

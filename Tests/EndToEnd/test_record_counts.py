@@ -201,7 +201,7 @@ class JobHealth(harness.WithCluster):
         serving.eventually(lambda: (s := self.stream(job)).get("restoredCheckpoint") and s["state"] == "running", "the stream resumes")
         self.assertEqual(counts(self.job(job)["progress"]["graphs"][0])[2], {"received": 7, "late": 3, "emitted": 2})
         self.cancel(job)
-        self.assertIn(reason, str(self.job(job)["health"]["warnings"]))
+        self.assertIn(reason, str(self.job(job)["result"]["health"]["warnings"]))
 
     def test_a_broker_outage_is_attributed_to_the_source_or_the_sink(self):
         append(self.directory, "events", [(1, 0)])

@@ -20,7 +20,7 @@ class RestartOutages(systems.WithSystems):
         """Restarts the jobs during an outage, stops the last one, and lets the others continue."""
         self.start("--slots", "8")
         self.feed_next()
-        jobs = [self.submit(self.write(name, text), *IMPATIENT) for name, text in programs.items()]
+        jobs = [self.submit(self.write(name, text), *IMPATIENT, "--from-start") for name, text in programs.items()]
         eventually(lambda: all(self.job(job).get("checkpoints") for job in jobs), "the streams take checkpoints")
         self.nodes[0].kill()
         fail()

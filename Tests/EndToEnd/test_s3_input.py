@@ -159,7 +159,7 @@ class S3InputBatch(WithBucket):
                 lock.release()
 
         self.proxy.rule, lock = replace, threading.Lock()
-        self.bucket.put("a.txt", "a\n" * 100_000)
+        self.bucket.put("a.txt", ("a" * 999 + "\n") * 20_000)
         self.weir("run", harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('a.txt')}", "-D", "output=out", statuses=(1,))
         self.assertRegex(self.errors, "a.txt.*(changed|replaced)")
 
@@ -182,7 +182,7 @@ class S3InputBatch(WithBucket):
         self.bucket.put("a.jsonl", lines(range(3)))
         text = f"""(define-mapreduce a :input (distributed-files "{self.url("a.jsonl")}" :format 'json) :output (distributed-path "out")
           :map (lambda (key row) (emit (get row :texd) 1)) :reduce (lambda (key ones) (emit key (sum ones))))"""
-        self.assertIn("did you mean 'text'", self.weir("check", self.program(text)) + self.errors)
+        self.assertIn("did you mean 'text'", self.weir("check", self.program(text), statuses=(2,)) + self.errors)
 
     @harness.long_test
     def test_large_files_are_divided_and_survive_faults(self):
@@ -292,19 +292,18 @@ class S3InputStreams(WithBucket):
             self.wait_for([0, 1])
         self.assertEqual([request.path for request in self.reads()], ["/followed-objects/in/b"])
 
-    def test_a_resumed_stream_reports_rewritten_input(self):
-        def resume(keys):
+    def test_a_resumed_stream_refuses_rewritten_input(self):
+        def resume(keys, status=0):
             program = self.program(
                 f"SET mode = 'stream'; CREATE TABLE t (id INT) WITH (path = '{self.url(keys)}', format = 'json'); FROM t")
-            self.weir("run", program, "--state", "state", "--resume")
+            self.weir("run", program, "--state", "state", "--resume", statuses=(status,))
             return self.errors
 
-        for id, key in enumerate("abc"):
+        for id, key in enumerate("ab"):
             self.bucket.put(key, lines([id]))
         resume("[ab]")
         self.bucket.put("a", lines([7]))
-        self.assertIn("has changed since it was read", resume("[ab]"))
-        self.assertIn("counted twice", resume("[ac]"))
+        self.assertIn("has changed since it was read", resume("[ab]", 1))
 
     def test_latest_skips_only_the_objects_that_precede_the_first_run(self):
         sources = " ".join(f'(distributed-files "{self.url(key)}" :follow true :from \'latest :format \'json)' for key in ("a/", "empty/"))

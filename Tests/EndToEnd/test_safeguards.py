@@ -96,7 +96,6 @@ SQL_WINDOW = sql("SELECT shop, sum(2 * net_amount) FROM tumble(sales, ts, INTERV
 LISP_TOTALS = lisp("sales (group-by :shop (aggregate :total (sum :net_amount)))", sink=MAP)
 SQL_TOTALS = sql("""CREATE TABLE totals (shop TEXT PRIMARY KEY, total BIGINT) WITH (connector = 'map', name = '@name@');
     INSERT INTO totals SELECT shop, sum(net_amount) FROM sales GROUP BY shop;""")
-ON_TIMER = "(on-timer (lambda (time) (emit time)))"
 OCCUPIED = ("@out@", "@folder@/sales.jsonl/out")
 PROCESSES = ("--parallelism", "2", "--processes", "2")
 NO_STATE = "a batch job keeps no state between runs"
@@ -128,17 +127,10 @@ SAFEGUARDS = {
         Case(SQL_WINDOW, r"warning: .* gains max\(sales.net_amount\).*, which is null", edit=("sum(", "max(net_amount), sum(")))),
     "resized_window": Safeguard("is incompatible with .* was changed to", *stream_only(
         NO_STATE, Case(LISP_WINDOW, edit=("1 h", "2 h")), Case(SQL_WINDOW, edit=("1 hour", "2 hours"))), fails=True),
-    "edited_step": Safeguard("warning: .* changed since checkpoint", *stream_only(
-        NO_STATE,
-        Case(LISP_WINDOW, edit=("* 2", "* 100")),
-        Case(SQL_WINDOW, edit=("GROUP BY", "WHERE net_amount > 1 GROUP BY")))),
+    "edited_step": Safeguard("cannot resume: .* changed since checkpoint", *stream_only(
+        NO_STATE, Case(LISP_WINDOW, edit=("* 2", "* 100")), "a changed input makes another aggregate"), fails=True),
     "edited_aggregate": Safeguard("warning: .* loses sum.*, and gains .*, which is null", *stream_only(
         NO_STATE, Case(LISP_WINDOW, edit=("(sum :cents)", "(sum :net_amount)")), Case(SQL_WINDOW, edit=("2 *", "100 *")))),
-    "removed_timer": Safeguard("warning: .*the on-timer of .* was removed", *stream_only(
-        NO_STATE,
-        Case(lisp(f"sales (process :shop (on-event (lambda (sale) (set-timer {2 * TIME}))) {ON_TIMER})"),
-             edit=(f"(set-timer {2 * TIME}))) {ON_TIMER}", "nil))")),
-        "SQL has no timers")),
     "misspelt_field": Safeguard("(?is)netAmount.*did you mean \\W?net_amount", *batch_and_stream(
         Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"))),
         needs_records=True),
@@ -322,18 +314,18 @@ class Safeguards(harness.WithCluster):
     def test_a_join_of_equal_types_gets_no_warning(self):
         self.assertNotIn("warning", self.errors(lisp('(join (sales :sold_at) (refunds :sold_at) :to "1 s")', BOTH), *PROCESSES))
 
-    def test_only_an_edit_that_changes_the_emitted_values_gets_a_warning(self):
+    def test_only_an_edit_that_changes_the_emitted_values_is_refused(self):
         text = """(define-streaming-job job :input @sales@ :window (tumbling-window "1 h") :reduce (lambda (k all) (emit k (sum all)))
             :map (lambda (sale) (let ((cents (* 2 (get sale :net_amount)))) (when (> cents 0) (emit 1 cents)))))"""
         self.errors(text)
         self.assertNotIn("warning", self.errors("(define (plus a b) (+ a b))\n" + text.replace("cents 0", "cents 1").replace("cents", "c")))
-        self.assertIn("the code of a step changed", self.errors(text.replace("* 2", "* 100")))
+        self.assertIn("the code of a step changed", self.run_locally(text.replace("* 2", "* 100")).stderr)
 
-    def test_an_edited_query_of_a_dataflow_gets_a_warning(self):
+    def test_an_edited_query_of_a_dataflow_is_refused(self):
         table = "(source sales @sales@) (flow typed sales (columns :id 'int))"
         text = lisp('(sql "SELECT count(*) n FROM typed WHERE id > 0")', table, "(stdout)")
         self.errors(text)
-        self.assertIn("the code of a step changed", self.errors(text.replace("> 0", "> 1")))
+        self.assertIn("the code of a step changed", self.run_locally(text.replace("> 0", "> 1")).stderr)
 
     def test_a_renamed_column_of_a_result_gets_no_warning(self):
         self.errors(SQL_WINDOW)

@@ -247,7 +247,7 @@ class Catalog(WithCatalog):
         for name, text in [("send.sql", "INSERT INTO t FROM log"),
                            ("send.fl", """(define-dataflow d (source rows (stored-table "log") :time :id)
                                           (sink rows (stored-table "t")))""")]:
-            path = f"/v1/jobs/{self.submit(name, text)}/program"
+            path = f"/v1/jobs/{self.submit(name, text, '--from-start')}/program"
 
             shown = [self.ask(user, "GET", path).json["source"].count(PASSWORD) for user in ("admin", "read")]
 

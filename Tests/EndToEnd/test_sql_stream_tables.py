@@ -132,7 +132,7 @@ class Formats(WithTopics):
         self.assertEqual(self.run_sql(job).returncode, 0)
         self.assertEqual(sorted(list(row.values()) for row in self.latest("merged").values()), [[1, 1, None], [2, 2, 7], [3, None, 8]])
         self.produce("counted", lines({"k": None}))
-        self.assertIn("add WHERE k IS NOT NULL", self.run_sql(job).stderr)
+        self.assertIn("add WHERE k IS NOT NULL", self.run_sql(job, "--no-state", "--from-start").stderr)
 
     def test_check_refuses_mistakes_with_advice(self):
         kafka = "connector = 'kafka', topic = 't', brokers = '" + self.address + "'"

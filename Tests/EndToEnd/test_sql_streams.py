@@ -125,7 +125,7 @@ class StreamingSQLOverFiles(WithOrders):
         self.assertRegex(self.command("run", "shop.sql", *STATE, status=1).stderr, r"sum\(cents\) .*max\(cents\)")
         self.command("run", "shop.sql", *STATE, "--until-idle", "300ms", "--allow-drop")
 
-    def test_a_change_that_affects_results_is_refused_or_reported(self) -> None:
+    def test_a_change_that_affects_results_is_refused(self) -> None:
         self.append(self.orders[:50])
         self.write_job(follows=True)
         self.command("run", "shop.sql", *STATE, "--until-idle", "200ms")
@@ -136,7 +136,8 @@ class StreamingSQLOverFiles(WithOrders):
         self.assertNotIn("checkpoint", self.warnings())
         added = "COPY (SELECT count(*) FROM orders) TO 'nowhere' (connector = 'blackhole')"
         self.write_job(follows=True, text=JOB.replace(SUMS, SUMS.replace("GROUP", "WHERE cents > 0 GROUP")) + added)
-        self.assertRegex(self.warnings(), r"a filter or a constant changed .* totals/aggregate.* no state for copy/aggregate")
+        self.assertRegex(self.command("run", "shop.sql", *STATE, status=1).stderr, "no state for copy/aggregate.*--keep-state")
+        self.command("run", "shop.sql", *STATE, "--until-idle", "200ms", "--keep-state")
         self.append(self.orders[50:])
         self.write_job(follows=True, text=JOB.replace(SUMS, SUMS + " HAVING sum(cents) > 0"))
         self.command("run", "shop.sql", *STATE, "--until-idle", "200ms", "--drain", "--allow-drop")

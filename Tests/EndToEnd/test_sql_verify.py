@@ -128,7 +128,7 @@ class VerifyingTopics(WithJob):
         kafka = f"connector = 'kafka', brokers = '{address}'"
         tables = f"""CREATE TABLE orders (shop TEXT, cents BIGINT) WITH ({kafka}, topic = 'orders');
             CREATE TABLE totals (shop TEXT PRIMARY KEY, cents BIGINT) WITH ({kafka}, topic = 'totals');"""
-        load = ["sql", "--mode", "stream", f"{tables} INSERT INTO orders SELECT shop, cents FROM 'orders.jsonl'"]
+        load = ["sql", "--mode", "stream", "--from-start", f"{tables} INSERT INTO orders SELECT shop, cents FROM 'orders.jsonl'"]
         job = f"{tables} INSERT INTO totals SELECT shop, sum(cents) FROM orders GROUP BY shop HAVING sum(cents) < 20"
         for expected in (2, 1):
             self.command(*load)

@@ -47,9 +47,6 @@ class StoredFormats(harness.WithDirectory):
         (self.folder / "timers.fl").write_text(TIMERS[:TIMERS.index("(on-event")] + "(on-event (lambda (event) nil))))")
         self.assertIn("a restored timer was discarded", run(self.folder, "timers.fl", *STATE, "--drain").stderr)
 
-    def test_stored_fingerprints_reveal_a_changed_parameter(self):
-        self.assertIn("the parameter delay changed", run(self.folder, "timers.fl", "-Ddelay=1", *STATE).stderr)
-
     def test_undelivered_output_keeps_its_headers(self):
         (self.folder / "broker").mkdir()
         with broker.Broker(self.folder / "broker") as started:

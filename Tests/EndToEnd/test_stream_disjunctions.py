@@ -67,7 +67,7 @@ class StreamDisjunctions(harness.WithDirectory):
                    for out, table in ("ot", "pc")]
         for count in 1, 2:
             (self.directory / "job.sql").write_text(f"{tables} EXECUTE STATEMENT SET BEGIN {''.join(inserts[:count])} END")
-            released.run(self.directory, "job.sql")
+            released.run(self.directory, "job.sql", "--keep-state")
             with (self.directory / "input.jsonl").open("a") as file:
                 print(json.dumps({"id": count, "k": 1, "v": 3}), file=file)
 

@@ -2,6 +2,7 @@
 import collections
 import json
 import random
+import re
 import subprocess
 import tempfile
 
@@ -203,28 +204,31 @@ class ChangedDefinitions(WithEvents):
     PROCESSOR = """(define-stream-processor turnover :source SOURCE :time :ts (filter wanted?)
         (window (tumbling-window "1 h") (group-by (lambda (sale) (get sale (param "by" "shop"))) (aggregate :total (sum amount)))))"""
 
-    def warnings(self, form, old="", new="", *options):
+    def changes(self, form, old="", new="", *options):
+        """Resumes a version of the program, and returns the definitions because of which it is refused."""
         source = self.events([{"shop": "north", "item": "milk", "cents": 1, "ts": START}], options=":follow true")
         done = self.run_program((self.DEFINITIONS + form).replace("SOURCE", source).replace(old, new), *self.resumable(len(form)), *options)
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return [line.split(": ")[2].split(" changed since")[0] for line in done.stderr.splitlines() if "changed since" in line]
+        changed = re.findall("cannot resume: (.*) changed since", done.stderr)
+        self.assertEqual(done.returncode, len(changed), done.stderr)
+        return changed
 
-    def test_only_what_feeds_keys_and_aggregates_gets_a_warning(self):
+    def test_only_what_feeds_keys_and_aggregates_is_refused(self):
         for form in (self.JOB, self.PROCESSOR):
-            self.assertEqual(self.warnings(form), [])
-            self.assertEqual(self.warnings(form, "cents) (* cents", "c) (* c", "-D", "least=5", "-D", "by=shop"), [])
-            self.assertEqual(self.warnings(form, "(* cents", "(/ cents", "-D", "by=item"), ["the function scaled, the parameter by"])
+            self.assertEqual(self.changes(form), [])
+            self.assertEqual(self.changes(form, "cents) (* cents", "c) (* c", "-D", "least=5", "-D", "by=shop"), [])
+            self.assertEqual(self.changes(form, "(* cents", "(/ cents", "-D", "by=item"), ["the function scaled, the parameter by"])
 
-    def test_a_changed_value_gets_a_warning_once(self):
-        self.warnings(self.JOB)
-        self.assertEqual(self.warnings(self.JOB, "rate 100", "rate 1"), ["the value rate"])
-        self.assertEqual(self.warnings(self.JOB, "rate 100", "rate 1"), [])
+    def test_a_changed_value_needs_the_option_once(self):
+        self.changes(self.JOB)
+        self.assertEqual(self.changes(self.JOB, "rate 100", "rate 1"), ["the value rate"])
+        self.assertEqual(self.changes(self.JOB, "rate 100", "rate 1", "--keep-state"), [])
+        self.assertEqual(self.changes(self.JOB, "rate 100", "rate 1"), [])
 
     def test_a_checkpoint_of_an_earlier_version_resumes_silently(self):
-        self.warnings(self.JOB)
+        self.changes(self.JOB)
         for path in (self.directory / self.resumable(len(self.JOB))[1]).rglob("fingerprints"):
             path.unlink()
-        self.assertEqual(self.warnings(self.JOB, "rate 100", "rate 1"), [])
+        self.assertEqual(self.changes(self.JOB, "rate 100", "rate 1"), [])
 
 
 class Why(WithEvents):

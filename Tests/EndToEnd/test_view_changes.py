@@ -1,6 +1,7 @@
 """Changes to stored definitions, which keep the state of views or rebuild them, and the checks before a deployment."""
 import http.server
 import json
+import os
 import subprocess
 import threading
 
@@ -486,6 +487,12 @@ class Files(OnOneNode):
 
 
 class Looking(OnOneNode):
+    @classmethod
+    def start_nodes(cls):
+        # Under root, PostgreSQL runs as another user.
+        group = ["--client-group", "postgres"] if os.geteuid() == 0 else []
+        return nodes.start_cluster(WEIR, cls.directory / "cluster", 1, [*nodes.SQL, "--allow-hosts", "127.0.0.1", *group])
+
     def test_a_query_of_followed_files_returns_their_present_rows(self):
         self.sql.run(self.table())
         self.assertEqual(self.sql.query("TABLE t"), [])

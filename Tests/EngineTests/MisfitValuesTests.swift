@@ -10,7 +10,7 @@ import Testing
 @Suite struct MisfitValuesTests {
     private static func misfits(_ texts: [String], reduction: String = "(sum values)") throws -> [MisfitRecord] {
         let program = try JobProgram.make(
-            map: #"(lambda (line) (let ((f (split line " "))) (emit (nth f 0) (parse-float (nth f 1)))))"#,
+            map: #"(lambda (line) (let ((f (split line " "))) (emit (nth f 0) (or (parse-float (nth f 1)) false))))"#,
             reduce: "(lambda (key values) (emit key \(reduction)))"
         )
         let job = try program.compiled(PlanOptions(parallelism: 1, kernelsEnabled: false))
@@ -36,7 +36,7 @@ import Testing
         let misfits = try Self.misfits(["ann 1\nbob 2\n", numbers + "bob x\nann 3\n", "ann 1,5\r\n"])
 
         #expect(misfits.map(\.group) == [RecordPlace(ofKey: "bob"), RecordPlace(ofKey: "ann")])
-        #expect(misfits.map(\.value) == ["nil", "nil"])
+        #expect(misfits.map(\.value) == ["false", "false"])
         #expect(
             misfits.map(\.place) == [
                 RecordPlace(resource: "1", offset: Int64(numbers.utf8.count)), RecordPlace(resource: "2", offset: 0),

@@ -89,9 +89,9 @@ import Testing
         #expect(lines == [[0xFF, 0xFE, 0x09, 0x32], [0x61, 0x09, 0x31], [0x80, 0x09, 0x31]])
     }
 
-    @Test func `a NUL byte is an ordinary part of a key`() throws {
+    @Test func `a NUL byte is an ordinary part of a key if the encoding is given`() throws {
         try self.folder.write("a a\0 a \0a\n", to: "in/text")
-        try self.folder.writeWordCount()
+        try self.folder.writeWordCount(input: #"in/*" :encoding "utf-8"#)
 
         try self.folder.summary()
 

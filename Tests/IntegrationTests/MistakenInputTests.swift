@@ -22,16 +22,13 @@ import Testing
         #expect(try self.folder.lines() == self.events.results(size: 300_000, slide: 60_000))
     }
 
-    @Test func `a stream that resumes with another path to its files warns that it reads them again`() throws {
-        let outcome = try self.folder.run("--state", "state")
-        #expect(outcome.code == 0 && !outcome.notes.contains("read from the beginning"), "\(outcome.notes)")
+    @Test func `a stream that resumes with another path to its files does not read them again`() throws {
+        #expect(try self.folder.run("--state", "state").code == 0)
 
         let resumed = try self.folder.run("--state", "state", "--resume", "-D", "input=\(self.folder.file("in/*"))")
 
-        expect(
-            resumed.notes,
-            contains: ["recorded in the checkpoint, such as 'in/events.jsonl", "use the earlier names"]
-        )
+        #expect(resumed.code == 0, "\(resumed.notes)")
+        #expect(try self.folder.lines() == self.events.results(size: 300_000, slide: 60_000))
     }
 
     @Test func `weir submit refuses a parameter that the program does not read`() throws {

@@ -66,7 +66,7 @@ import Testing
         try self.folder.write(
             """
             (define-mapreduce job
-              :input (distributed-files "\(input)")
+              :input (distributed-files "\(input)" :allow-partial true :recursive true)
               :output (distributed-path "\(output)" :overwrite true)
               :map (lambda (line) (emit line 1))
               :reduce (lambda (line ones) (emit line (sum ones))))

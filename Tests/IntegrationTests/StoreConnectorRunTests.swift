@@ -182,7 +182,7 @@ import Testing
 
     @Test(arguments: Self.refusals)
     func `a misused source or sink is refused with advice`(source: String, sink: String, message: String) throws {
-        let outcome = try self.run("(define-stream-processor job :source \(source) :sink \(sink))")
+        let outcome = try self.run("(define-stream-processor job :source \(source) :sink \(sink))", ["--no-state"])
 
         #expect(outcome.code != 0 && outcome.notes.contains(message), "\(outcome.notes)")
     }

@@ -68,7 +68,7 @@ import Testing
         }
         try self.write(spin: 1)
 
-        let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", parallelism)
+        let outcome = try self.folder.run("--state", "state", "--resume", "--keep-state", "--parallelism", parallelism)
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         let expected = self.events.numbered.results(size: 300_000, slide: 60_000)
@@ -123,8 +123,8 @@ import Testing
         try self.killAfterUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
         try self.write(spin: 1)
 
-        let outcome = try WeirProcess(["run", "job.fl", "--state", "state", "--resume"] + options, in: self.folder)
-            .wait()
+        let resuming = ["run", "job.fl", "--state", "state", "--resume", "--keep-state"]
+        let outcome = try WeirProcess(resuming + options, in: self.folder).wait()
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         expect(outcome.notes, contains: ["in-flight records are processed at parallelism 2 first"])

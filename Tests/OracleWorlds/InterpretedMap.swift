@@ -45,7 +45,9 @@ struct InterpretedMap {
                     self.written.recordCount += 1
                     let place = "\(GeneratedMap.name(ofFile: index)):\(line.offset)"
                     do throws(EvaluationError) {
-                        pairs += try self.call(line)
+                        let emitted = try self.call(line)
+                        guard self.reduce != nil || self.canWrite(emitted) else { return .unwritable }
+                        pairs += emitted
                     } catch {
                         guard error.isCatchable else { return .limited }
                         let failure = MapOutcome.Failure(error, at: place)
@@ -75,6 +77,7 @@ struct InterpretedMap {
             do throws(EvaluationError) {
                 let arguments = [group.key, ReferenceValue.list(group.values)]
                 _ = try self.interpreter.call(reduce, arguments, at: GeneratedProgram.callRange)
+                guard self.canWrite(self.interpreter.emitted) else { return .unwritable }
                 lines += self.interpreter.emitted.map(self.line)
             } catch {
                 guard error.isCatchable else { return .limited }
@@ -117,12 +120,16 @@ struct InterpretedMap {
         return lines
     }
 
+    private func canWrite(_ pairs: [ReferenceEntry]) -> Bool {
+        !self.writesJSON || pairs.allSatisfy { String(validating: self.line($0), as: UTF8.self) != nil }
+    }
+
     private func line(_ pair: ReferenceEntry) -> [UInt8] {
         guard self.writesJSON else {
             return Self.field(pair.key) + [UInt8(ascii: "\t")] + Self.field(pair.value)
         }
-        let key = pair.key.json?.bytes ?? []
-        let value = pair.value.json?.bytes ?? []
+        let key = pair.key.outputJSON?.bytes ?? []
+        let value = pair.value.outputJSON?.bytes ?? []
         return Array("{\"key\":".utf8) + key + Array(",\"value\":".utf8) + value + Array("}".utf8)
     }
 
@@ -132,7 +139,7 @@ struct InterpretedMap {
 
     private static func field(_ value: ReferenceValue) -> [UInt8] {
         switch value {
-        case .list, .map, .set: return value.json?.bytes ?? []
+        case .list, .map, .set: return value.outputJSON?.bytes ?? []
         case .string(let text), .symbol(let text), .keyword(let text):
             return text.bytes.flatMap { byte in Self.escapes[byte].map { Array($0.utf8) } ?? [byte] }
         default: return value.printed.bytes

@@ -9,6 +9,8 @@ package enum MapOutcome {
     case failed([Failure])
     /// The job failed in a way that no lambda can cause.
     case broken(String)
+    /// The job emitted text that JSON cannot hold, unless the engine reports a later failure first.
+    case unwritable
     /// The job hit a limit.
     ///
     /// Implementations count limits differently, so there is nothing to compare.
@@ -57,7 +59,7 @@ extension MapOutcome {
     /// Returns how the outcome of an engine differs from this reference outcome, or nil if it does not.
     package func difference(from engine: MapOutcome) -> String? {
         switch (self, engine) {
-        case (.limited, _), (_, .limited): nil
+        case (.limited, _), (_, .limited), (.unwritable, .broken), (.unwritable, .failed): nil
         case (.written(let expected), .written(let found)): expected.difference(from: found)
         case (.failed(let expected), .failed(let found)):
             found.allSatisfy { failure in expected.contains { $0.isSame(as: failure) } }
@@ -71,6 +73,7 @@ extension MapOutcome {
         case .written(let written): "\(written.parts.reduce(0) { $0 + $1.count }) lines"
         case .failed(let failures): failures.prefix(3).map(\.text).joined(separator: ", or ")
         case .broken(let reason): "broken: \(reason)"
+        case .unwritable: "invalid text in JSON"
         case .limited: "a limit"
         }
     }

@@ -1,35 +1,42 @@
 /// A writer of JSON without whitespace.
-enum JSONWriting {
+struct JSONWriting {
+    /// Whether NaN and the infinities become strings, and invalid bytes are kept, as in the output of a job.
+    let isOutput: Bool
+
+    static func text(of value: ReferenceValue) -> Text? { JSONWriting(isOutput: false).text(of: value) }
+
     /// Returns the JSON text, or nil if the value is or contains something that JSON cannot represent.
-    static func text(of value: ReferenceValue) -> Text? {
+    func text(of value: ReferenceValue) -> Text? {
         switch value {
         case .nil: Text("null")
         case .boolean, .integer, .longInteger: value.printed
-        case .float(let float): float.isFinite ? value.printed : Text("null")
-        case .string(let text), .symbol(let text), .keyword(let text): Self.quoted(text)
-        case .list(let elements), .set(let elements): Self.enclosed("[", elements.map { Self.text(of: $0) }, "]")
-        case .map(let entries): Self.enclosed("{", entries.map(Self.member), "}")
+        case .float(let float) where float.isFinite: value.printed
+        case .float where !self.isOutput: Text("null")
+        case .float(let float): Text(float.isNaN ? "\"NaN\"" : float < 0 ? "\"-Infinity\"" : "\"Infinity\"")
+        case .string(let text), .symbol(let text), .keyword(let text): self.quoted(text)
+        case .list(let elements), .set(let elements): self.enclosed("[", elements.map { self.text(of: $0) }, "]")
+        case .map(let entries): self.enclosed("{", entries.map(self.member), "}")
         case .function, .builtin, .regex: nil
         }
     }
 
-    private static func member(_ entry: ReferenceEntry) -> Text? {
-        guard let value = Self.text(of: entry.value) else { return nil }
-        return Text(joining: [Self.quoted(entry.key.text ?? entry.key.printed), Text(":"), value])
+    private func member(_ entry: ReferenceEntry) -> Text? {
+        guard let value = self.text(of: entry.value) else { return nil }
+        return Text(joining: [self.quoted(entry.key.text ?? entry.key.printed), Text(":"), value])
     }
 
-    private static func enclosed(_ opening: String, _ parts: [Text?], _ closing: String) -> Text? {
+    private func enclosed(_ opening: String, _ parts: [Text?], _ closing: String) -> Text? {
         let written = parts.compactMap(\.self)
         guard written.count == parts.count else { return nil }
         return Text(joining: [Text(opening), written.joined(separator: Text(",")), Text(closing)])
     }
 
-    private static func quoted(_ text: Text) -> Text {
-        Text(joining: [Text("\"")] + text.units.map(Self.escaped) + [Text("\"")])
+    private func quoted(_ text: Text) -> Text {
+        Text(joining: [Text("\"")] + text.units.map(self.escaped) + [Text("\"")])
     }
 
-    private static func escaped(_ unit: Text) -> Text {
-        guard let scalar = unit.scalar else { return Text("\u{FFFD}") }
+    private func escaped(_ unit: Text) -> Text {
+        guard let scalar = unit.scalar else { return self.isOutput ? unit : Text("\u{FFFD}") }
         switch scalar {
         case "\"": return Text("\\\"")
         case "\\": return Text("\\\\")
@@ -49,4 +56,7 @@ enum JSONWriting {
 extension ReferenceValue {
     /// The value as `to-json` writes it, or nil if JSON cannot represent it.
     package var json: Text? { JSONWriting.text(of: self) }
+
+    /// The value as a job writes it.
+    package var outputJSON: Text? { JSONWriting(isOutput: true).text(of: self) }
 }

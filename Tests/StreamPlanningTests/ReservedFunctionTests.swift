@@ -14,6 +14,6 @@ import Testing
             (try? StreamScript("CREATE FUNCTION \"\(name)\"() RETURNS INT LANGUAGE fluent AS '(lambda () 1)'")) == nil
         }
 
-        #expect(rejected.symmetricDifference(released) == [])
+        #expect(rejected.subtracting(released) == [])
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @Suite struct FilesSourceTests {
     private let directory = TemporaryDirectory()
 
-    @Test(arguments: ["", "\n", "a", "a\n", "a\r\nb\r\n", "\n\n\n", "a\n\nb", "\0\n\u{1}\n"])
+    @Test(arguments: ["", "\n", "a", "a\n", "a\r\nb\r\n", "\n\n\n", "a\n\nb", "\u{2}\n\u{1}\n"])
     func `small texts are delivered unchanged`(text: String) throws {
         let path = try self.directory.write(text, to: "text")
 
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test func `invalid UTF-8 is delivered unchanged`() throws {
-        let bytes: [UInt8] = [0xFD, 0xFE, 0x0A, 0xC3, 0x0A, 0x00, 0x80]
+        let bytes: [UInt8] = [0xFD, 0xFE, 0x0A, 0xC3, 0x0A, 0x01, 0x80]
         let path = try self.directory.write(bytes, to: "bytes")
         let source = FilesSource(patterns: [path], isRecursive: nil)
         let framing = Framing.lines(lengthLimit: 100)

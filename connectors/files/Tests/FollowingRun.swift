@@ -12,12 +12,14 @@ final class FollowingEnvironment: Sendable {
     private let reported = Mutex<[String]>([])
     private let epoch: Int64
     let rotates: Bool?
+    private let encoding: TextEncoding?
     private let watchedMinimum: Int
 
     /// Creates the environment.
     ///
     /// `epoch` is the initial wall time in seconds since 1970.
-    init(epoch: Int64 = 1_700_000_000, rotates: Bool? = nil, isWatched: Bool = false) {
+    init(epoch: Int64 = 1_700_000_000, rotates: Bool? = nil, isWatched: Bool = false, encoding: TextEncoding? = nil) {
+        self.encoding = encoding
         self.watchedMinimum = isWatched ? 0 : .max
         self.rotates = rotates
         self.epoch = epoch
@@ -35,7 +37,7 @@ final class FollowingEnvironment: Sendable {
         let files = FollowedFiles(
             patterns: [pattern],
             isRecursive: nil,
-            encoding: nil,
+            encoding: self.encoding,
             startsAtEnd: startsAtEnd,
             rotates: self.rotates,
             heldLimit: heldLimit,

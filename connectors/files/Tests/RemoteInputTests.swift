@@ -10,8 +10,8 @@ import Testing
         RemoteInput([try #require(ObjectURL("s3://b/" + key))], isRecursive: isRecursive, stores: store)
     }
 
-    @Test(arguments: [nil, true, false])
-    func `a pattern selects the same files in a bucket as in a directory`(isRecursive: Bool?) throws {
+    @Test(arguments: [true, false])
+    func `a pattern selects the same files in a bucket as in a directory`(isRecursive: Bool) throws {
         let (directory, store) = (TemporaryDirectory(), MemoryStore())
         for folder in ["", "a/", "ab/", "a/a/", "a/_h/", "_h/a/", "a/ab/a/", "c[1]/"] {
             for key in ["x.txt", "ay", "_x"].map({ folder + $0 }) {

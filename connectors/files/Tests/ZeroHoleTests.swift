@@ -31,7 +31,8 @@ import Testing
         for seed: UInt64 in 0..<150 {
             var random = SplitMix64(seed: seed)
             let (bytes, expected) = Self.makeFile(&random, hasLongLines: true)
-            let source = FilesSource(patterns: [try self.directory.write(bytes, to: "text")], isRecursive: nil)
+            var source = FilesSource(patterns: [try self.directory.write(bytes, to: "text")], isRecursive: nil)
+            source.encoding = .utf8
             let framing = Framing.lines(lengthLimit: Self.limit)
             let block = SourceBlock(capacity: [16, 100, 600][Int(random.next() % 3)])
             block.acceptsOversizedLines = true
@@ -56,10 +57,10 @@ import Testing
             var random = SplitMix64(seed: seed)
             let (bytes, expected) = Self.makeFile(&random, hasLongLines: false)
             let path = try self.directory.write(bytes + Array("last\n".utf8), to: "text")
-            let former = FollowingRun(path)
+            let former = FollowingRun(path, in: FollowingEnvironment(encoding: .utf8))
             let first = try former.process(limit: Int(random.next() % 12))
 
-            let rest = try FollowingRun(path, from: former.checkpoint).read()
+            let rest = try FollowingRun(path, from: former.checkpoint, in: FollowingEnvironment(encoding: .utf8)).read()
 
             #expect(first + rest == expected + ["last"], "seed \(seed)")
         }
