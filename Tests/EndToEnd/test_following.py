@@ -182,6 +182,17 @@ class Options(InDirectory):
 
         self.assertEqual(self.resume(program), entries(20, 24))
 
+    def test_a_new_stream_does_not_omit_a_matching_directory_or_a_lost_part(self):
+        for name, content in [("logs/old.log/app.log", "1\n"), ("result/part-00000", "1\n"), ("result/_SUCCESS", '{"run":"r","parts":2,"')]:
+            (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.directory / name).write_text(content)
+        for pattern, option in ("logs/*", ":recursive false"), ("result", ":allow-partial true"):
+            program = f"""(define-stream-processor s :source (distributed-files "{pattern}" :follow true %s))"""
+
+            self.run_program(program % "", "--until-idle", "100ms", code=1)
+            self.assertIn(option, self.stderr)
+            self.run_program(program % option, "--until-idle", "100ms")
+
     def test_from_needs_follow(self):
         self.append(text(0, 1))
 

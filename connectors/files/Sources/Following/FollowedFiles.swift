@@ -145,6 +145,9 @@ final class FollowedFiles: Sendable {
         self.scanner = Mutex(Scanner(tracker: FileTracker(configuration), search: search))
     }
 
+    /// Whether no file is known yet, from a scan or from an earlier run.
+    var isNew: Bool { self.shared.withLock { $0.snapshot.number == 0 && $0.inputs.isEmpty } }
+
     var scanNumber: Int { self.shared.withLock { $0.snapshot.number } }
 
     /// Returns the latest snapshot, the named files, and the files that may have changed since the given scan.

@@ -6,6 +6,7 @@ internal import ConnectorKit
 /// the row numbers of a typed file.
 struct FollowingSource: StreamSource, CapableSource {
     private let patterns: [String]
+    private let isRecursive: Bool?
     private let ends: RecordEnds
     private let readsFolders: Bool
     private let files: FollowedFiles
@@ -22,7 +23,7 @@ struct FollowingSource: StreamSource, CapableSource {
         allowsPartial: Bool = false,
         typed: TypedFiles? = nil
     ) {
-        self.patterns = patterns
+        (self.patterns, self.isRecursive) = (patterns, isRecursive)
         self.ends = ends
         self.readsFolders = readsFolders
         self.files = FollowedFiles(
@@ -72,6 +73,10 @@ struct FollowingSource: StreamSource, CapableSource {
     func reportReplacements(to report: @escaping @Sendable (String) -> Void) { self.files.setReport(report) }
 
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
+        if self.files.isNew {
+            let allowsPartial: Bool = self.files.allowsPartial
+            try FileFinder.checkFollowed(self.patterns, isRecursive: self.isRecursive, allowsPartial: allowsPartial)
+        }
         if let splits = try self.nodes?.discover(all: true) { return splits }
         for pattern in self.patterns { try Self.checkDirectory(of: pattern) }
         return try self.files.discover(all: true)

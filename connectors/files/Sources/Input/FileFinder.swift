@@ -131,6 +131,19 @@ struct FileFinder {
         return finder.files
     }
 
+    /// Throws if a new stream that follows the patterns would omit existing input.
+    static func checkFollowed(_ patterns: [String], isRecursive: Bool?, allowsPartial: Bool) throws(ConnectorError) {
+        var finder = FileFinder(isRecursive: isRecursive)
+        finder.isFollowing = true
+        var skipped: [(pattern: String, directory: String)] = []
+        for pattern in patterns {
+            _ = try finder.search(for: pattern)
+            if isRecursive == nil { skipped += finder.skippedDirectories.map { (pattern, $0) } }
+        }
+        try finder.checkNothingIsOmitted(in: skipped)
+        if !allowsPartial { try IncompleteOutput.checkFinished(finder.files.lazy.map(\.path)) }
+    }
+
     private var isDone: Bool { self.isProbe && self.foundCount > 0 }
 
     /// Checks that none of the files is a part file of an incomplete job output.

@@ -6,7 +6,7 @@ enum IncompleteOutput {
     private static let warningLimit = 5
 
     /// The number of bytes to read from `_SUCCESS`, in which the part count precedes the part names.
-    private static let summaryBytes = 256
+    private static let summaryBytes = 1_024
 
     /// Throws if a directory has part files but no `_SUCCESS`, or fewer part files than `_SUCCESS` lists.
     ///
@@ -35,6 +35,16 @@ enum IncompleteOutput {
             if warnings.count < self.warningLimit { warnings.append(warning) }
         }
         return warnings
+    }
+
+    /// Throws if a complete result has lost one of its part files, which a stream would wait for in vain.
+    static func checkFinished(_ paths: some Sequence<String>) throws(ConnectorError) {
+        let parts: [String] = paths.filter { self.isPart(self.split($0).name) }
+        let directories = Set<String>(parts.map { self.split($0).parent })
+        let finished: Set<String> = directories.filter { directory in
+            OutputDirectory.possibleRoots(of: directory).contains { self.summary(of: $0) != nil }
+        }
+        _ = try self.check(parts.filter { finished.contains(self.split($0).parent) }, allowsPartial: false)
     }
 
     /// Returns whether a directory is the complete output of a job that has written no files.
