@@ -1,0 +1,79 @@
+"""Later versions continue an unfinished local run, read its text result, and resume among microseconds.
+
+To record the data again, run this file with WEIR set to the binary and PYTHONPATH set to scripts/.
+"""
+import json
+import pathlib
+import subprocess
+import tarfile
+import tempfile
+
+import harness
+import serving
+from test_released_rounds import weir
+
+ARCHIVE = harness.ROOT / "Tests/Released/continuation/data.tar.xz"
+ROW_COUNT = 6_000
+FILES = {
+    "once.txt": "3.10\nC:\\tmp\n",
+    "in.jsonl": "1\n",
+    "job.fl": """(define runs (distributed-map "runs"))
+(update! runs :n (lambda (n) (inc (or n 0))))
+(define-mapreduce words :input (distributed-files "once.txt") :output (distributed-path "words") :map (lambda (line) (emit line 1)))
+(println (get runs :n) (job:get-results (submit-job words)))
+(define-stream-processor job :source (distributed-files "in.jsonl" :follow true) :sink (distributed-path "job" :format 'json))
+(submit-job job)
+""",
+    "times.fl": """(define-stream-processor times
+  :source (distributed-files "times.parquet" :format 'parquet) :sink (distributed-path "times" :format 'json)
+  (filter (lambda (_) (>= (count (map inc (range (parse-int (param "work" "0"))))) 0)))
+  (map :t))
+""",
+}
+STATE = ["--state", "state", "--resume"]
+
+
+def written(folder, name):
+    return [json.loads(line) for part in sorted(folder.glob(f"{name}/part-*")) for line in part.read_text().splitlines()]
+
+
+class ReleasedContinuation(harness.WithDirectory):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        with tarfile.open(ARCHIVE) as archive:
+            archive.extractall(cls.directory)
+
+    def test_a_stopped_program_repeats_neither_its_write_nor_its_jobs(self):
+        self.write("in.jsonl", "1\n2\n")
+
+        printed = weir(self.directory, "run", "job.fl", *STATE, "--until-idle", "200ms")
+
+        self.assertEqual(printed, [r'1 [["3.10" 1] ["C:\\tmp" 1]]'])
+        self.assertEqual(written(self.directory, "job"), [1, 2])
+
+    def test_a_stream_resumes_inside_a_file_with_microseconds(self):
+        self.assertIn(len(written(self.directory, "times")), range(1, ROW_COUNT))
+
+        weir(self.directory, "run", "times.fl", *STATE)
+
+        self.assertEqual(sorted(written(self.directory, "times")), [float(f"{number}.001") for number in range(ROW_COUNT)])
+
+
+def record(folder):
+    for name, text in FILES.items():
+        (folder / name).write_text(text)
+    weir(folder, "sql", f"COPY (SELECT make_timestamp(i * 1000 + 1) AS t FROM range({ROW_COUNT}) r(i)) TO 'times.parquet'")
+    for name, options in ("job", []), ("times", ["-Dwork=100000"]):
+        command = [harness.WEIR, "run", f"{name}.fl", *STATE, "--checkpoint-interval", "20ms", "--parallelism", "1", *options]
+        with subprocess.Popen(command, cwd=folder) as running:
+            serving.eventually(lambda name=name: written(folder, name), "a part is committed")
+            running.terminate()
+    (folder / "once.txt").unlink()
+    ARCHIVE.parent.mkdir(exist_ok=True)
+    subprocess.run(["tar", "--owner=0", "--group=0", "--numeric-owner", "-cJf", ARCHIVE, "."], cwd=folder, check=True)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as directory:
+        record(pathlib.Path(directory))
