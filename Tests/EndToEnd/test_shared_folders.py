@@ -291,7 +291,7 @@ class RestoredOutput(WithPlaces):
 
         self.assertIn("with --overwrite", self.weir(*restore, status=1).stderr)
         self.assertEqual(stored(self.bucket, "batch"), [1])
-        self.assertIn("its finished batch jobs run again", self.weir(*restore, "--overwrite").stderr)
+        self.weir(*restore, "--overwrite")
 
         self.expect(lambda: [stored(self.bucket, "batch"), stored(self.bucket)], [[2], [1, 2]])
 

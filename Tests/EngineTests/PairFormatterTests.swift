@@ -100,12 +100,13 @@ import Testing
         try formatter.append(key: key, value: Self.literal("{:a 1 :b 2}", in: &arena))
 
         try formatter.append(key: key, value: Self.literal("{:b 3 :a 4}", in: &arena))
-        for value in ["{:a 1}", "{:a 1 :c 2}", "[1 2 3]"] {
+        try formatter.append(key: key, value: Self.literal("{:b 5}", in: &arena))
+        for value in ["{:a 1 :c 2}", "[1 2 3]"] {
             let value = try Self.literal(value, in: &arena)
             #expect(throws: ValueWalkError.headerMismatch) { try formatter.append(key: key, value: value) }
         }
 
-        #expect(formatter.buffer.bytes.string.hasPrefix("key,a,b\n1,1,2\n1,4,3\n"))
+        #expect(formatter.buffer.bytes.string.hasPrefix("key,a,b\n1,1,2\n1,4,3\n1,,5\n"))
     }
 
     @Test(arguments: [(#""a\tb\n""#, "a\tb\n"), ("12", "12"), ("nil", ""), ("[1 2]", "[1 2]")])
