@@ -325,19 +325,19 @@ class OtherJobs(WithHosts):
 
         self.assertIn("has grown on node 2", " ".join(self.ended(job, "failed").split()))
 
-    def test_a_skipped_directory_causes_a_warning_on_any_node(self):
+    def test_a_matching_directory_on_any_node_fails_the_job(self):
         self.write_books()
-        for number in (1, 2, 3):
-            self.append(number, f"nested-{number}/book.txt", "word\n")
+        self.append(3, "nested/book.txt", "word\n")
 
         for output, template in [("words", COUNT), ("query", SQL_COUNT)]:
-            report = self.ended(self.start(template, "*", output))
+            report = self.ended(self.start(template, "*", output), "failed")
 
-            self.assertEqual([f"nested-{number}" in report for number in (1, 2, 3)], [True] * 3, report)
+            self.assertRegex(" ".join(report.split()), "matches the directory .*nested")
 
     def test_written_partitions_on_different_nodes_cause_a_warning(self):
         for number in (1, 2):
             self.append(number, f"day={number}/part-00000.json", '{"n": 1}\n')
+            self.append(number, "_SUCCESS", "")
 
         report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"))
 
