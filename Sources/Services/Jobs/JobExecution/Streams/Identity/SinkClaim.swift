@@ -34,7 +34,7 @@ final class SinkClaim: Sendable {
         self.advice =
             options.ownJob == nil
             ? "resume that run with its --state directory and --resume"
-            : "resume its job with --from, under the stream's earlier name"
+            : "resume its job with --replace or --from, under the stream's original name"
         self.state = Mutex(State(isExclusive: recovery.start.state == nil && !options.startsOver))
     }
 
