@@ -180,7 +180,8 @@ class Files(harness.WithDirectory):
         self.succeed(text + '(await (submit-job load)) (println (get (distributed-map "m") "a"))')
 
     def test_a_killed_run_is_continued_and_a_finished_one_is_not(self):
-        text = """(define m (distributed-map "m")) (put! m :runs (+ 1 (get m :runs 0))) (println "runs" (get m :runs))
+        text = """(define m (distributed-map "m")) (put! m :runs (+ 1 (get m :runs 0))) (define-raft-node flags)
+                  (println "runs" (get m :runs) (raft:propose flags {:operation 'cas :key "first" :expected nil :value 1}))
                   (define-stream-processor job :source (distributed-files "in.jsonl" :follow true) :time :at
                     :sink (distributed-path "out" :format 'json) (filter :n))"""
         (self.folder / "job.fl").write_text(text)
@@ -192,7 +193,20 @@ class Files(harness.WithDirectory):
 
         printed = [self.succeed(text, "--state", "state", "--resume", "--until-idle", "100ms") for _ in range(2)]
 
-        self.assertEqual(printed, [["runs 1"], ["runs 2"]])
+        self.assertEqual(printed, [["runs 1 true"], ["runs 2 false"]])
+
+    def test_a_job_that_a_full_ledger_could_not_record_does_not_append_again(self):
+        text = """(define-mapreduce load :input (distributed-files "in.jsonl") :output (distributed-queue "q")
+                    :map (lambda (line) (emit 1 line)))
+                  (define-stream-processor job :source (distributed-files "in.jsonl") :sink (distributed-path "out" :format 'json))
+                  (for (_ (range 400)) (await (submit-job load))) (submit-job job)"""
+        self.succeed(text, "--state", "state", "--resume", "--quiet")
+
+        refused = self.run_once(text, "--state", "state", "--resume", "--quiet")
+
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("too many batch jobs to record", refused.stderr)
+        self.succeed(text, "--state", "state", "--resume", "--quiet", "--allow-duplicates")
 
     def test_a_corrected_batch_job_and_its_readers_run_again(self):
         text = """(define-mapreduce scale :input (distributed-files "in.jsonl" :format 'json)
