@@ -21,7 +21,9 @@ extension Interpreter {
         case .formatTime:
             let milliseconds = try call.milliseconds()
             let pattern = try call.pattern() ?? TimePattern("yyyy-MM-dd'T'HH:mm:ss.SSSXXX")
-            guard let text = pattern?.text(of: milliseconds, in: try call.zone(2)) else {
+            var rest = 0.0
+            if case .float(let time) = call[0] { rest = min((time - Double(milliseconds)) * 1_000, 999).rounded() }
+            guard let text = pattern?.text(of: milliseconds, microsecond: Int(rest), in: try call.zone(2)) else {
                 throw call.invalid("the year is outside the range 0 to 9999")
             }
             return .string(text)

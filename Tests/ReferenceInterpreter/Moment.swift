@@ -7,6 +7,7 @@ struct Moment {
     var minute = 0
     var second = 0
     var millisecond = 0
+    var microsecond = 0
     /// The zone offset in minutes east of Greenwich.
     var zoneMinutes = 0
 

@@ -49,10 +49,11 @@ struct TimePattern {
     /// Formats a time.
     ///
     /// Returns nil outside the years 0 to 9999.
-    func text(of milliseconds: Int64, in zone: ReferenceZone) -> String? {
+    func text(of milliseconds: Int64, microsecond: Int = 0, in zone: ReferenceZone) -> String? {
         guard milliseconds.magnitude < 1 << 50 else { return nil }
         let offset = zone.offset(at: milliseconds)
-        guard let moment = Moment(milliseconds: milliseconds + Int64(offset) * 1_000) else { return nil }
+        guard var moment = Moment(milliseconds: milliseconds + Int64(offset) * 1_000) else { return nil }
+        moment.microsecond = microsecond
         return self.fields.map { self.written($0.letter, $0.count, moment, offset, zone) }.joined()
     }
 
@@ -72,7 +73,7 @@ struct TimePattern {
         case "m": Self.padded(moment.minute, count)
         case "s": Self.padded(moment.second, count)
         case "a": moment.hour < 12 ? "AM" : "PM"
-        case "S": String((Self.padded(moment.millisecond, 3) + "000000").prefix(count))
+        case "S": String((Self.padded(moment.millisecond * 1_000 + moment.microsecond, 6) + "000").prefix(count))
         case "E": Self.name(moment.weekdayName, count)
         case "Z": Self.offset(offset, hasMinutes: true, colon: "")
         case "X" where offset == 0: "Z"

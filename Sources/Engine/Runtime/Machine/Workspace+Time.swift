@@ -27,12 +27,15 @@ extension Workspace {
         let hasZone = arguments.count == 3
         guard CalendarTime.isNear(milliseconds),
             case let local = hasZone ? self.times.setClock(to: milliseconds) : milliseconds,
-            let time = CalendarTime(milliseconds: local)
+            var time = CalendarTime(milliseconds: local)
         else {
             throw .invalidArgument(
                 operation: Builtin.formatTime.name,
                 reason: "the year is outside the range 0 to 9999"
             )
+        }
+        if arguments[0].has(.float) {
+            time.microsecond = min(Int(((arguments[0].float - Double(milliseconds)) * 1_000).rounded()), 999)
         }
         self.scratch.removeAll()
         pattern.append(

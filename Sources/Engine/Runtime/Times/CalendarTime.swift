@@ -10,6 +10,9 @@ struct CalendarTime: Hashable {
     var second = 0
     var millisecond = 0
 
+    /// The microseconds within the millisecond.
+    var microsecond = 0
+
     static let millisecondsPerDay: Int64 = 86_400_000
 
     static let monthNames = [

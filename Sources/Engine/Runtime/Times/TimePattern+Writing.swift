@@ -18,10 +18,10 @@ extension TimePattern {
             case .minute(let isPadded): buffer.append(time.minute, digits: isPadded ? 2 : 1)
             case .second(let isPadded): buffer.append(time.second, digits: isPadded ? 2 : 1)
             case .halfDay: buffer.append(time.hour < 12 ? "AM" : "PM")
-            case .fraction(let count): buffer.append(milliseconds: time.millisecond, digits: count)
+            case .fraction(let count): buffer.append(fractionOf: time, digits: count)
             case .decimals(let separator, let count):
                 buffer.append(separator)
-                buffer.append(milliseconds: time.millisecond, digits: count)
+                buffer.append(fractionOf: time, digits: count)
             case .monthName(let isFull): buffer.append(CalendarTime.monthNames[time.month - 1], isFull: isFull)
             case .weekday(let isFull):
                 buffer.append(CalendarTime.weekdayNames[CalendarTime.weekday(ofDay: day)], isFull: isFull)
@@ -53,10 +53,12 @@ extension ByteBuffer {
 
     /// Appends fractional seconds.
     ///
-    /// Digits beyond millisecond precision are written as zeros.
-    fileprivate mutating func append(milliseconds: Int, digits count: Int) {
-        self.append(milliseconds / (count == 1 ? 100 : count == 2 ? 10 : 1), digits: min(count, 3))
-        for _ in 3..<max(count, 3) { self.append(0x30) }
+    /// Digits beyond microsecond precision are written as zeros.
+    fileprivate mutating func append(fractionOf time: CalendarTime, digits count: Int) {
+        var fraction: Int = time.millisecond * 1_000 + time.microsecond
+        for _ in min(count, 6)..<6 { fraction /= 10 }
+        self.append(fraction, digits: min(count, 6))
+        for _ in 6..<max(count, 6) { self.append(0x30) }
     }
 
     fileprivate mutating func append(_ name: String, isFull: Bool) {
