@@ -49,6 +49,7 @@ class Mistakes(WithSales):
             ("unrepeatable-write", '(define n (distributed-counter "n"))' + stream("(map (lambda (sale) (increment! n) sale))")),
             ("unknown-field", job("(lambda (sale) (emit (get sale :branch) 1))")),
             ("ambiguous-binding", "(define xs [[1 2]]) (define b 5) (println (let [[a b] (first xs)] [a first]))"),
+            ("ambiguous-binding", "(define x 1) (define y 2) (println (let [[x y] [y x]] [x y]))"),
         ]:
             self.assert_fails(text, rf"error\[{code}\]")
 
@@ -62,6 +63,17 @@ class Mistakes(WithSales):
         self.assert_fails(stream(window(":shpo")).replace("'json", "'json :follow true"), r"error\[mistake\].*mean shop", *follows)
         self.records(sale | {"ts": START // 1000} for sale in SALES)
         self.assert_fails(stream(window(":shop")), "seem to be in seconds")
+
+    def test_top_does_not_rank_numbers_as_strings(self):
+        self.records({"shop": "north", "cents": cents, "ts": START} for cents in ["10"] + ["9"] * 100)
+        flow = f"(define-dataflow flow (source sales {SOURCE} %s) (flow best sales %s) (sink best (stdout)))"
+        for text in [
+            stream(window(":shop", ":best (top 1 :cents)")),
+            flow % ("", "(group-by :shop (aggregate :best (top 1 :cents)))"),
+            flow % ("", "(group-by :shop (aggregate :best (max :cents)))"),
+            flow % ("", "(top 1 :by (descending :cents))"),
+        ]:
+            self.assert_fails(text, "strings that spell numbers of different lengths")
 
     def test_a_value_that_expands_beyond_the_limit_is_refused(self):
         matrix = "(define zeros (map (lambda (_) 0) (range 20000))) (define matrix (map (lambda (_) zeros) (range 20000)))"
@@ -99,6 +111,20 @@ class CorrectPrograms(WithSales):
     def test_a_field_whose_presence_is_tested_may_resemble_another(self):
         function = "(lambda (sale) (emit (if (contains? sale :shops) (get sale :shops) (get sale :shop)) 1))"
         self.assertEqual(len(self.printed(job(function))), 3)
+
+    def test_the_maximum_of_text_may_be_taken_among_some_numbers(self):
+        self.records({"shop": shop, "code": code} for shop, code in [("a", "7"), ("a", "42"), ("a", "x1"), ("b", "100")])
+        rows = self.results(f"""(define-dataflow flow (source sales {SOURCE})
+            (flow last sales (group-by :shop (aggregate :code (max :code)))) (sink last (stdout)))""")
+        self.assertEqual(sorted(row["code"] for row in rows), ["100", "x1"])
+
+    def test_a_value_may_be_compared_with_both_a_string_and_a_number(self):
+        function = '(lambda (sale) (when (or (= (get sale :ts) "0") (= (get sale :ts) %d)) (emit "first" 1)))' % START
+        self.assertEqual(self.printed(job(function)), ["first\t1"])
+
+    def test_a_reduce_with_a_combiner_may_test_for_values(self):
+        reduce = ":combiner sum :reduce (lambda (shop all) (when (> (count all) 0) (emit shop (sum all))))"
+        self.assertEqual(self.printed(job(BY_SHOP, reduce)), ["north\t4"])
 
     def test_a_window_can_have_a_negative_offset(self):
         [row] = self.results(stream(window(":shop", size='"1 d" :offset "-8 h"')))

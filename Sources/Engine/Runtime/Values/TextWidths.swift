@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The lengths of the integer parts of the strings that spell numbers, among the values of a `min` or `max`.
+/// The lengths of the integer parts of the strings that spell numbers, among the values of a `min`, `max` or `top`.
 ///
 /// Such strings are ordered like their numbers if they all have one length and no sign, as years and postal codes do.
 package struct TextWidths: BitwiseCopyable, Sendable {
@@ -42,6 +42,11 @@ package struct TextWidths: BitwiseCopyable, Sendable {
         while take(" ", "\t") {}
         guard index == text.count else { return }
         self.bits = isRegular ? 1 << min(width, Self.widthLimit) : Self.irregular
+    }
+
+    /// Creates the set for the strings among some values.
+    package init(among values: some Sequence<Value>) {
+        self.bits = values.reduce(0) { $1.has(.string) ? $0 | TextWidths($1.text).bits : $0 }
     }
 
     package var areMixed: Bool { self.bits.nonzeroBitCount > 1 }

@@ -47,7 +47,11 @@ extension SliceTable {
         }
         // Incomparable values are reported when the window fires.
         guard let order = try? records?.ranking(values) ?? Self.descending(values) else { return }
-        let kept = order.prefix(limit).sorted()
+        // A number of another length is kept too, so that the window still finds that it was compared as a string.
+        let widths = { (index: Int) in TextWidths(among: [records?.key(of: values[index]) ?? values[index]]).bits }
+        let best: UInt32 = widths(order[0])
+        let other: Int? = best == 0 ? nil : order.dropFirst(limit).first { widths($0) & ~best != 0 }
+        let kept = (order.prefix(limit) + (other.map { [$0] } ?? [])).sorted()
         for (place, number) in kept.enumerated() {
             let following = place + 1 < kept.count ? UInt64(nodes[kept[place + 1]]) : 0
             unsafe UnsafeMutableRawPointer(bitPattern: nodes[number])?.storeBytes(of: following, as: UInt64.self)

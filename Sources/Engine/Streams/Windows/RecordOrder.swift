@@ -25,6 +25,9 @@ struct RecordOrder: Sendable {
 
     private func isEntry(_ value: Value) -> Bool { value.has(.list) && value.count == self.descending.count + 1 }
 
+    /// Returns the first sort key of an entry.
+    func key(of entry: Value) -> Value { self.isEntry(entry) && !self.descending.isEmpty ? entry.elements[0] : .nil }
+
     /// Returns the record in an entry, without its sort keys.
     func record(of entry: Value) -> Value { self.isEntry(entry) ? entry.elements[self.descending.count] : entry }
 }

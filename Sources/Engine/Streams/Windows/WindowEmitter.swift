@@ -296,6 +296,7 @@ extension SliceTable {
             return unsafe Value(.list, of: Elements(start: elements.start, count: min(limit, count)))
         case .top(let limit):
             let sorted = try Self.sorted(elements, column, isDescending: true)
+            try Self.checkOrder(of: sorted, column)
             let kept = min(limit, count)
             for index in 0..<kept { elements[index] = sorted[index] }
             return unsafe Value(.list, of: Elements(start: elements.start, count: kept))
@@ -306,6 +307,7 @@ extension SliceTable {
                 let reason = "a value is too large to compare"
                 throw EvaluationError(.invalidArgument(operation: "top", reason: reason), at: column.aggregate.range)
             }
+            try Self.checkOrder(of: ranking.map { order.key(of: entries[$0]) }, column)
             for (place, index) in ranking.prefix(limit).enumerated() {
                 elements[place] = order.record(of: entries[index])
             }
@@ -321,6 +323,14 @@ extension SliceTable {
             return try Self.sorted(elements, column, isDescending: false)[min(max(rank, 1), count) - 1]
         default:
             return Value(.list, of: elements)
+        }
+    }
+
+    /// Throws if ranked values are numbers that were compared as strings.
+    private static func checkOrder(of ranked: [Value], _ column: WindowLayout.Column) throws(EvaluationError) {
+        guard ranked.count > 1, ranked[0].has(.string) else { return }
+        do { try TextWidths(among: ranked).check(ranked[0], of: "top") } catch {
+            throw EvaluationError(error, at: column.aggregate.range)
         }
     }
 

@@ -95,7 +95,7 @@ extension Lowering {
     ///
     /// `[[a b] (f x)]` is ambiguous, so the interpretation in which all names are defined is chosen. If both qualify,
     /// it is a pattern if `b` is a builtin, as in `[[word count] (first xs)]`, and otherwise an error. `[[a b] [c d]]`
-    /// is defined to be two pairs.
+    /// is two pairs if `c` is a builtin.
     mutating func areAlternating(_ items: [SyntaxNode]) -> Bool {
         guard let first = items.first, first.elements != nil else { return true }
         let targets = stride(from: 0, to: items.count, by: 2).map { items[$0] }
@@ -116,13 +116,11 @@ extension Lowering {
         guard fitsPairs else { return isMixed }
         let isOwn = pairs[0][1].patternNames.allSatisfy { self.scope.contains($0) || self.globals[$0] != nil }
         if isMixed, !isOwn { return true }
-        let help = "put each binding in parentheses: ((name value)…) or (([a b] value)…)"
-        if isMixed {
+        // A binding may hide a builtin, as in [[head xs] [count n]], but a value does not start with one.
+        if isMixed || pairs[1][0].patternNames.allSatisfy({ self.scope.contains($0) || self.globals[$0] != nil }) {
+            let help = "put each binding in parentheses: ((name value)…) or (([a b] value)…)"
             let message = "this can be a name followed by a value, or a pattern"
             self.mistakes.error("ambiguous-binding", message, help: help, at: first.range)
-        } else {
-            let message = "this is interpreted as a name followed by a value, not as a pattern"
-            self.diagnostics.warning("ambiguous-binding", message, help: help, at: first.range)
         }
         return false
     }

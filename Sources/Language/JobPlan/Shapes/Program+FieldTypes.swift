@@ -41,6 +41,9 @@ struct FieldCheck {
     private var keys: Set<SourceRange> = []
     private var guarded: Set<SourceRange> = []
 
+    /// The places of the comparisons that are alternatives for a value which may be a number or a string.
+    private var alternatives: Set<SourceRange> = []
+
     /// The fields whose presence the program tests.
     private var tested: Set<String> = []
     var shapes: [Variable: FieldShape] = [:]
@@ -186,6 +189,7 @@ struct FieldCheck {
         case .and(let terms), .or(let terms):
             self.isSelective = true
             if case .or = expression.kind { self.guarded.formUnion(terms.map(\.range)) }
+            self.alternatives.formUnion(Self.alternatives(among: terms))
             return .common(terms.map { self.shape(of: $0) })
         case .sequence(let forms): return forms.map { self.shape(of: $0) }.last ?? .unknown
         case .forEach(let variable, let sequence, let body, _):
@@ -255,7 +259,7 @@ struct FieldCheck {
             let isOptional = arguments.count > 2
             return self.field(at: names, of: found[0], named: arguments[0], at: range, isOptional: isOptional)
         case .sum, .mean: self.checkTotal(builtin, of: found[0], at: arguments[0].range)
-        default: self.checkNumbers(builtin, arguments, found)
+        default: if !self.alternatives.contains(range) { self.checkNumbers(builtin, arguments, found) }
         }
         return builtin.shape(for: found)
     }
@@ -352,6 +356,19 @@ struct FieldCheck {
                 isError: [.equal, .notEqual].contains(builtin) && !argument.hasDefault
             )
         }
+    }
+
+    /// Returns the places of the terms that compare one value with a string and with a number.
+    private static func alternatives(among terms: [Expression]) -> [SourceRange] {
+        var found: [String: [(isText: Bool, range: SourceRange)]] = [:]
+        for term in terms {
+            guard case .builtin(let builtin, let arguments) = term.kind, [.equal, .notEqual].contains(builtin),
+                let literal = arguments.lazy.compactMap(\.constant).first,
+                let value = arguments.first(where: { $0.constant == nil })
+            else { continue }
+            found[ExpressionPrinter().text(value), default: []].append((literal.optionText != nil, term.range))
+        }
+        return found.values.filter { Set($0.map(\.isText)).count > 1 }.flatMap { $0.map(\.range) }
     }
 
     /// Reports a number that is compared with a string literal, which it can never equal.

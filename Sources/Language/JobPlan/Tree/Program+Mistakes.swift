@@ -50,9 +50,17 @@ extension Lambda {
             }
         }
         var found: Diagnostic?
+        // A combiner does not change whether a key has any values.
+        var guards: Set<SourceRange> = []
         _ = self.body.containsAny { expression in
-            guard case .builtin(let builtin, let arguments) = expression.kind, builtin != combiner,
-                aggregates.contains(builtin), arguments.contains(where: isValues)
+            guard case .builtin(let builtin, let arguments) = expression.kind else { return false }
+            if builtin.compares, arguments.contains(where: { $0.constant == .integer(0) }) {
+                for argument in arguments {
+                    if case .builtin(.count, _) = argument.kind { guards.insert(argument.range) }
+                }
+            }
+            guard builtin != combiner, aggregates.contains(builtin), arguments.contains(where: isValues),
+                !guards.contains(expression.range)
             else { return false }
             found = Diagnostic(
                 .error,

@@ -56,11 +56,13 @@ extension DataflowLowering {
     func ordered(
         _ records: Records,
         by keys: [DataflowDefinition.SortKey],
-        per groups: [RecordValue] = []
+        per groups: [RecordValue] = [],
+        isRanking: Bool
     ) throws(QueryError) -> (plan: Plan, order: [SortKey]) {
         let values = keys.map(\.value) + [.whole(at: records.range)]
-        let outputs =
-            groups.map { RecordOutput($0, .key, for: ":per") } + values.map { RecordOutput($0, .order, for: "sort") }
+        var outputs: [RecordOutput] = groups.map { RecordOutput($0, .key, for: ":per") }
+        outputs += values.map { RecordOutput($0, .order, for: isRanking ? "top" : "sort") }
+        if isRanking, !keys.isEmpty { outputs[groups.count].texts = ComparedTexts() }
         let plan = try self.plan(records, outputs + [self.whole(records)])
         let order = zip(plan.columns.dropFirst(groups.count), keys.map(\.isDescending) + [false, false])
         return (plan, order.map { SortKey($0.expression, isDescending: $1) })
@@ -72,7 +74,7 @@ extension DataflowLowering {
         count: Int?,
         at range: SourceRange
     ) throws(QueryError) -> Records {
-        let (plan, order) = try self.ordered(records, by: keys)
+        let (plan, order) = try self.ordered(records, by: keys, isRanking: count != nil)
         let sorted = plan.sorted(by: order)
         return Records(
             (count == nil ? sorted : sorted.limited(count: count)).selecting(plan.columns.suffix(1)),
@@ -84,7 +86,7 @@ extension DataflowLowering {
         guard let groups = top.per?.values, !groups.isEmpty else {
             return try self.sort(records, by: top.order, count: top.count, at: range)
         }
-        let (plan, order) = try self.ordered(records, by: top.order, per: groups)
+        let (plan, order) = try self.ordered(records, by: top.order, per: groups, isRanking: true)
         let ranked = self.first(top.count, of: plan, by: order, keyCount: groups.count)
         return Records(ranked.selecting(plan.columns.suffix(1)), at: range)
     }
@@ -125,16 +127,20 @@ extension DataflowLowering {
     func group(
         _ records: Records,
         by segment: DataflowDefinition.Segment,
+        isStream: Bool = false,
         at range: SourceRange
     ) throws(QueryError) -> Records {
         let keys = segment.keys.map { RecordOutput($0, .key, for: "group-by") }
-        let methods = try segment.aggregates.map { aggregate throws(QueryError) in try GroupMethod(aggregate) }
+        let methods = try segment.aggregates.map { aggregate throws(QueryError) in
+            try GroupMethod(aggregate, isStream: isStream)
+        }
         let plan = try self.plan(records, keys + methods.compactMap(\.output))
         var calls: [(String, Expressions.AggregateCall)] = []
         var position = keys.count
         for method in methods {
-            let inputs = plan.columns[position...].prefix(method.output?.fields.count ?? 0).map(\.expression)
+            var inputs = plan.columns[position...].prefix(method.output?.fields.count ?? 0).map(\.expression)
             position += inputs.count
+            let widths: Term? = method.output?.hasWidths == true ? inputs.removeLast() : nil
             for function in method.functions {
                 let separator = function == "string_agg" ? [Term.literal(.bytes([]), .bytea)] : []
                 for arguments in inputs.isEmpty ? [[]] : inputs.map({ [$0] + separator }) {
@@ -143,6 +149,7 @@ extension DataflowLowering {
                     calls.append((method.name, call))
                 }
             }
+            if let widths { calls.append((method.name, try Self.call("bit_or", [widths]))) }
         }
         let fields = keys.map { ($0.value.name, ValueDecoding.value) } + methods.map { ($0.name, $0.decoding) }
         return Records(.rows(self.aggregate(plan, keyCount: keys.count, calls), .fields(fields)), at: range)
@@ -174,14 +181,14 @@ extension DataflowLowering {
 /// The SQL aggregate functions that implement one `group-by` aggregate.
 private struct GroupMethod {
     let name: String
-    let output: RecordOutput?
+    private(set) var output: RecordOutput?
 
     /// The aggregate functions, each of which is applied to every column of the output.
     let functions: [String]
     let isDistinct: Bool
-    let decoding: ValueDecoding
+    private(set) var decoding: ValueDecoding
 
-    init(_ aggregate: DataflowDefinition.Segment.Aggregate) throws(QueryError) {
+    init(_ aggregate: DataflowDefinition.Segment.Aggregate, isStream: Bool) throws(QueryError) {
         let (function, count) = (aggregate.function, ValueDecoding.sql(.bigint))
         let method: (operation: String, encoding: RecordOutput.Encoding, functions: [String], decoding: ValueDecoding)
         switch function {
@@ -212,5 +219,13 @@ private struct GroupMethod {
         self.functions = method.functions
         self.isDistinct = function == .countDistinct
         self.decoding = method.decoding
+        guard case .extreme = method.encoding else { return }
+        // The stored state of a stream has no column for the lengths, so its input is checked instead.
+        if isStream {
+            self.output?.texts = ComparedTexts()
+        } else {
+            self.output?.hasWidths = true
+            self.decoding = .extreme(method.operation)
+        }
     }
 }

@@ -73,12 +73,13 @@ package final class StreamQueryLowering {
             let sides = [0, 1].map { self.records($0, of: query, withTime: hasTime) }
             records = try self.lowering.join(join, sides[0], sides[1])
         case .group(let segment):
-            records = try self.lowering.group(self.records(0, of: query, withTime: false), by: segment, at: query.range)
+            let input = self.records(0, of: query, withTime: false)
+            records = try self.lowering.group(input, by: segment, isStream: true, at: query.range)
         case .distinct(let key): records = try self.distinct(by: key, query)
         case .top(let top):
             let keys = top.per?.values ?? []
             let input = self.records(0, of: query, withTime: false)
-            let (plan, order) = try self.lowering.ordered(input, by: top.order, per: keys)
+            let (plan, order) = try self.lowering.ordered(input, by: top.order, per: keys, isRanking: true)
             let ranked = self.lowering.first(top.count, of: plan, by: order, keyCount: keys.count)
             let columns = ranked.columns.suffix(2).reversed() + ranked.columns.prefix(keys.count)
             let form = RecordInput.fields([("rank", .sql(.bigint)), ("record", .value)])

@@ -48,8 +48,11 @@ struct RecordOutput: Sendable {
     /// The type check that the value takes part in, if it is an element of a join key.
     var joinKey: (check: JoinKeyCheck, element: Int, isRight: Bool)?
 
-    /// The strings that have been compared, if the value is the input of `min` or `max`.
-    private let texts: ComparedTexts?
+    /// The strings that have been compared, if the operator cannot check their lengths for each group.
+    var texts: ComparedTexts?
+
+    /// Whether a second column has the ``TextWidths`` of a string.
+    var hasWidths: Bool = false
 
     static let wideInteger = SQLType.decimal(precision: SQLType.precisionLimit, scale: 0)
 
@@ -57,7 +60,6 @@ struct RecordOutput: Sendable {
         self.value = value
         self.encoding = encoding
         self.operation = operation
-        self.texts = if case .extreme = encoding { ComparedTexts() } else { nil }
     }
 
     var fields: [Field] {
@@ -66,6 +68,7 @@ struct RecordOutput: Sendable {
         case .number: [Field(self.value.name, Self.wideInteger), Field(self.value.name + " as float", .double)]
         case .python: [Field(self.value.name, .text)]
         case .sql(let type): [Field(self.value.name, type)]
+        case _ where self.hasWidths: [Field(self.value.name, .bytea), Field(self.value.name + " as text", .bigint)]
         default: [Field(self.value.name, .bytea)]
         }
     }
@@ -80,6 +83,9 @@ struct RecordOutput: Sendable {
         let isRight: Bool
         do { isRight = try self.encode(value, to: rows) } catch {
             throw EvaluationError(error, operation: self.operation, at: self.value.range)
+        }
+        if isRight, self.hasWidths {
+            if value.has(.string) { rows.append(word: UInt64(TextWidths(value.text).bits)) } else { rows.appendNull() }
         }
         guard !isRight else { return }
         var code = EvaluationError.Code.typeMismatch(
@@ -153,10 +159,10 @@ struct RecordOutput: Sendable {
     }
 }
 
-/// A check that a `min` or `max` does not compare numbers of different lengths as strings, in any of its groups.
+/// A check that a `min`, `max` or `top` does not compare numbers of different lengths as strings, in any of its groups.
 ///
 /// Isolation: any thread.
-private final class ComparedTexts: Sendable {
+final class ComparedTexts: Sendable {
     private let bits = Atomic<UInt32>(0)
 
     func add(_ text: Value, to operation: String) throws(EvaluationError.Code) {
@@ -173,6 +179,8 @@ enum ValueDecoding: Sendable {
     case value
     /// A cell that was encoded as `ranked` or `extreme`.
     case ranked
+    /// An `extreme` cell, and the ``TextWidths`` of the strings that the named aggregate has compared.
+    case extreme(String)
     case sql(SQLType)
     /// A sum, stored as separate partial sums for integers and floats.
     case sum
@@ -183,7 +191,7 @@ enum ValueDecoding: Sendable {
 
     var columnCount: Int {
         switch self {
-        case .sum: 2
+        case .sum, .extreme: 2
         case .mean: 4
         default: 1
         }
@@ -208,6 +216,11 @@ enum ValueDecoding: Sendable {
             return count == 0 ? .nil : Value(total / Double(count))
         case .elements(let function):
             return try Self.select(function, from: Engine.Bytes(column.texts.bytes(at: row)), &arena)
+        case .extreme(let operation):
+            let extreme: Value = try Self.ranked.value(in: columns, from: first, row: row, &arena)
+            guard !columns[first + 1].isNull(row) else { return extreme }
+            try TextWidths(bits: UInt32(columns[first + 1].int64s[row])).check(extreme, of: operation)
+            return extreme
         case .value, .ranked:
             guard !column.isNull(row) else { return .nil }
             let bytes = Engine.Bytes(column.texts.bytes(at: row))
@@ -243,7 +256,9 @@ enum ValueDecoding: Sendable {
         // Decoded values are within the nesting limit, so the comparison cannot fail.
         values.sort { ((try? Value.compare($0, $1, walk: &walk)) ?? 0) < 0 }
         switch function {
-        case .top(let count): return try arena.collection(.list, of: values.suffix(count).reversed())
+        case .top(let count):
+            if values.count > 1, let best = values.last { try TextWidths(among: values).check(best, of: "top") }
+            return try arena.collection(.list, of: values.suffix(count).reversed())
         case .quantile(let fraction):
             let rank = Int((fraction * Double(values.count)).rounded(.up))
             return values.isEmpty ? .nil : values[min(max(rank, 1), values.count) - 1]
