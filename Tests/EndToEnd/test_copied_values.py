@@ -40,6 +40,12 @@ class TextResults(harness.WithDirectory):
           :map (lambda (line) (for (field (split line "\\t")) (emit field 1))))"""
         self.assertEqual([json.loads(line)["key"] for line in self.printed(reader)], ["C:\\tmp", "a\nb", "k", r'["\\"]'])
 
+    def test_a_stream_that_follows_a_result_reads_it_without_its_escapes(self):
+        self.printed(emitting(r'[["C:\\tmp" 1]]'))
+        reader = f"""(define-stream-processor two :source (distributed-files "one" :format 'text :follow true) :sink {JSON}
+          (map (lambda (line) (first (split line "\\t")))))"""
+        self.assertEqual([json.loads(line) for line in self.printed(reader, "--until-idle", "100ms")], ["C:\\tmp"])
+
 
 class Tables(harness.WithDirectory):
     def sql(self, text):
@@ -64,6 +70,10 @@ class Tables(harness.WithDirectory):
 
         self.assertEqual(printed, [f"{i}.001" if i > 5000 else str(i) for i in range(9000)])
         self.assertEqual(self.printed(text, "--state", "times", "--resume"), [])
+
+    def test_a_formatted_time_keeps_its_microseconds(self):
+        program = '(for (time [1772359200123.456 -0.001]) (println (format-time time "ss.SSSSSSS" ) (format-time time "ss.SSSS")))'
+        self.assertEqual(self.printed(program), ["00.1234560 00.1234", "59.9999990 59.9999"])
 
     def test_an_unquoted_empty_cell_is_nil_if_the_table_has_types(self):
         self.write("in.csv", 'a,b,c\n,"",1\n')

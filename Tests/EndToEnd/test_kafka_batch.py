@@ -5,6 +5,7 @@ import subprocess
 
 import broker
 import harness
+import librdkafka
 import nodes
 from limits import WAIT_SECONDS
 from serving import eventually
@@ -40,6 +41,22 @@ class BatchQueries(WithCommands):
         for extra in ([], ["--workers", "2"]):
             self.assertEqual(self.sql(query, "--mode", "batch", *extra), [[5000, 12497500, True]])
         self.assertEqual(self.sql(f"CREATE TABLE t (a INT) WITH ({self.topic('void')}, until = 'latest'); SELECT count(*) FROM t"), [[0]])
+
+    def test_a_read_waits_for_the_records_behind_an_open_transaction(self):
+        broker.create_topic(self.address, "held", 1)
+        other, producer = librdkafka.Producer(self.address, {"transactional.id": "held"}), librdkafka.Producer(self.address)
+        other.transact("init_transactions", "begin_transaction")
+        for writer, number in (other, 1), (producer, 2):
+            writer.send("held", 0, {"n": number})
+            writer.flush()
+        query = "CREATE TABLE t (n INT) WITH (connector = 'kafka', topic = 'held', until = 'latest'); SELECT sum(n) FROM t"
+        command = [harness.WEIR, "sql", "--format", "csv", "-D", f"kafka.brokers={self.address}", query]
+
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as running:
+            self.assertRaises(subprocess.TimeoutExpired, running.wait, 2)
+            other.transact("abort_transaction")
+
+            self.assertEqual(running.communicate(timeout=WAIT_SECONDS)[0].split()[-1], "2")
 
     def test_columns_are_inferred_and_a_limit_ends(self):
         options = self.topic("trips", lines(*({"id": n, "to": {"city": "Oslo"}, "day": "2024-03-05"} for n in range(30))), "-p", "0")

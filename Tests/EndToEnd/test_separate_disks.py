@@ -270,7 +270,7 @@ class OtherJobs(WithHosts):
         self.assertIn(":per-node true", self.ended(job, "failed"))
         self.assertEqual(self.numbers("copy"), [1])
 
-    def test_a_restart_reports_only_the_rotated_copy_with_unread_content(self):
+    def test_a_restart_fails_at_the_rotated_copy_with_unread_content(self):
         logs = [self.append(number, "app.log", '{"n": 1}\n') for number in (1, 2, 3)]
         job = self.start(COPY, "app.log", "copy", *OFTEN, options=":follow true")
         eventually(lambda: self.numbers("copy"), "the record is copied")
@@ -282,10 +282,9 @@ class OtherJobs(WithHosts):
 
         job = self.start(COPY, "app.log", "copy", *OFTEN, "--from", job, options=":follow true")
 
-        self.waits(job, "app.log.3' had content on node 3 that is not read")
-        self.assertNotIn("app.log.2", self.weir("why", job, check=False).stdout)
+        self.assertIn("app.log.3' had content on node 3 that is not read", " ".join(self.ended(job, "failed").split()))
 
-    def test_a_removed_copy_with_unread_content_is_reported(self):
+    def test_a_removed_copy_with_unread_content_fails_the_stream(self):
         for number in (1, 2, 3):
             log = self.append(number, "app.log", '{"n": 1}\n')
         job = self.start(COPY, "app.log", "copy", *OFTEN, options=":follow true")
@@ -294,7 +293,7 @@ class OtherJobs(WithHosts):
         self.append(3, "app.log", '{"n": 2}\n')
         log.unlink()
 
-        self.waits(job, "app.log' had content on node 3 that is not read")
+        self.assertIn("app.log' had content on node 3 that is not read", " ".join(self.ended(job, "failed").split()))
 
     def test_a_broken_link_to_a_node_with_files_is_reported_and_loses_nothing(self):
         for number in (1, 2, 3):
@@ -334,24 +333,25 @@ class OtherJobs(WithHosts):
 
             self.assertRegex(" ".join(report.split()), "matches the directory .*nested")
 
-    def test_written_partitions_on_different_nodes_cause_a_warning(self):
+    def test_partitions_on_different_nodes_are_refused_only_if_each_node_has_a_result(self):
         for number in (1, 2):
             self.append(number, f"day={number}/part-00000.json", '{"n": 1}\n')
-            self.append(number, "_SUCCESS", "")
-
-        report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"))
-
-        self.assertIn("nodes 1, 2 have different partitions", report)
-
-    def test_an_empty_result_beside_older_partitions_causes_a_warning(self):
-        self.append(1, "day=1/part-00000.json", '{"n": 1}\n')
-        self.append(2, ".keep", "")
+        self.append(1, "_SUCCESS", "")
         query = "SELECT sum(n) FROM '{input}'"
-        self.assertNotIn("empty result", self.ended(self.start(query, "", "before")))
+        self.assertNotIn("warning", self.ended(self.start(query, "", "before")))
 
         self.append(2, "_SUCCESS", "")
 
-        self.assertIn("node 2 has an empty result", self.ended(self.start(query, "", "after")))
+        self.assertIn("results of different runs", " ".join(self.ended(self.start(query, "", "after"), "failed").split()))
+
+    def test_an_empty_result_beside_older_partitions_is_refused(self):
+        self.append(1, "day=1/part-00000.json", '{"n": 1}\n')
+        for number in (1, 2):
+            self.append(number, "_SUCCESS", "")
+
+        report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"), "failed")
+
+        self.assertIn("nodes 1, 2 have results of different runs", " ".join(report.split()))
 
     def test_a_new_manager_does_not_use_the_rounds_of_an_older_program(self):
         for number in (1, 2, 3):

@@ -351,7 +351,7 @@ struct RecordDecoder: ~Copyable {
         }
         switch self.format {
         case .text, .bytes, .stored, .typed:
-            self.record = Value(.string, text: self.rawBytes)
+            self.record = self.unescapes ? try self.unescapedLine(in: &arena) : Value(.string, text: self.rawBytes)
         case .json:
             let readableCount = unsafe Self.readableCount(after: start + message.count)
             do throws(JSONError) {

@@ -16,7 +16,7 @@ struct StageContext: ~Copyable {
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
-    /// Whether any split has fields derived from its directory names.
+    /// Whether any split has fields derived from its directory names, or escaped text.
     ///
     /// `place` is the location of the split that was last queried.
     private var hasFields = false
@@ -43,23 +43,23 @@ struct StageContext: ~Copyable {
 
     mutating func addSplit(_ origin: SplitOrigin?) {
         self.origins.append(origin)
-        if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
+        if origin?.place?.affectsDecoding == true { self.hasFields = true }
     }
 
     mutating func replaceSplit(_ number: Int, _ origin: SplitOrigin?) {
         self.origins[number] = origin
-        if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
+        if origin?.place?.affectsDecoding == true { self.hasFields = true }
         if self.placeSplit == number { self.placeSplit = -1 }
     }
 
-    /// Switches to the given split, and returns whether the fields derived from its path differ from the previous
-    /// split's.
+    /// Switches to the given split, and returns whether the fields derived from its path or its shape differ from the
+    /// previous split's.
     @inline(__always)
     mutating func changesFields(at split: Int) -> Bool {
         guard self.hasFields, split != self.placeSplit else { return false }
-        let previous = self.place?.fields
+        let (fields, shape) = (self.place?.fields, self.place?.shape)
         (self.placeSplit, self.place) = (split, self.origins[split]?.place)
-        return self.place?.fields != previous
+        return self.place?.fields != fields || self.place?.shape != shape
     }
 
     /// Starts a block of records from a file.

@@ -16,6 +16,13 @@ package protocol FileStreamReader: CapableReader {
 
     /// Removes retired splits, given in ascending order, between two blocks; the later splits move up.
     func remove(_ splits: [Int])
+
+    /// Reads only the unterminated last lines from now on, and returns whether any of them are left.
+    func finishLines() -> Bool
+}
+
+extension FileStreamReader {
+    package func finishLines() -> Bool { false }
 }
 
 /// A function that opens a followed file of a typed format, whose positions are row numbers.

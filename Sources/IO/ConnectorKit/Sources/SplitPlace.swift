@@ -33,6 +33,8 @@ public struct SplitPlace: Hashable, Sendable {
 
     package var fieldNames: [String] { self.fields.map(\.name) + self.emptyFields }
 
+    package var affectsDecoding: Bool { !self.fieldNames.isEmpty || self.shape.contains(.escapes) }
+
     public init(file: String, fields: [Field] = []) {
         self.file = file
         self.fields = fields

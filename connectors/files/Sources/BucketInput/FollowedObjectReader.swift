@@ -27,6 +27,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     private let source: FollowedObjects
     private let cutter: RecordCutter
+    private let shapes = RecordedShapes()
     private var reads: BackgroundReads<Content>?
     private let bytes = SourceBlock(capacity: FollowedObjectReader.blockBytes)
     private var splits: [Progress] = []
@@ -63,6 +64,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     }
 
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
+        self.shapes.reset()
         for split in splits {
             guard var bookmark = ObjectBookmark(name: split.name) else {
                 throw ConnectorError(.internal, retry: .never, "the split '\(split.name)' does not name an object")
@@ -204,7 +206,9 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     func place(of split: Int) -> SplitPlace {
         let path = self.splits[split].bookmark.path
-        return self.source.files.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
+        var place: SplitPlace = self.source.files.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
+        place.shape = self.shapes.shape(of: path) { try self.source.files.openFile($0) }
+        return place
     }
 
     /// Retires each finished object but the newest, which holds back event time for its successors until it is idle.

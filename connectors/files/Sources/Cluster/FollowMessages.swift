@@ -94,6 +94,7 @@ extension FollowRequest {
         case .open(let settings):
             writer.write(Tag.open.rawValue)
             settings.write(to: &writer)
+            writer.write(settings.selection.allowsPartial)
         case .recognise(let names):
             writer.write(Tag.recognise.rawValue)
             writer.write(texts: names)
@@ -120,7 +121,11 @@ extension FollowRequest {
 
     init(from reader: inout MessageReader) throws(MessageError) {
         switch try reader.readCase(Tag.self) {
-        case .open: self = .open(try FollowSettings(from: &reader))
+        case .open:
+            var settings = try FollowSettings(from: &reader)
+            // A node of 0.6.0 neither sends nor reads the flag.
+            settings.selection.allowsPartial = (try? reader.readFlag()) ?? true
+            self = .open(settings)
         case .recognise: self = .recognise(try reader.readTexts())
         case .recall: self = .recall(try reader.readSplits())
         case .discover:

@@ -76,6 +76,7 @@ private final class ServedSource: Sendable {
             encoding: settings.encoding.flatMap { TextEncoding(name: $0) },
             startsAtEnd: settings.startsAtEnd,
             rotates: settings.rotates,
+            allowsPartial: settings.selection.allowsPartial,
             typed: settings.decoding.flatMap { options in decoder.map { TypedFiles(options: options, decoder: $0) } },
             heldLimit: heldLimit
         )

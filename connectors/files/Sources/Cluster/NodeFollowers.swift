@@ -162,7 +162,7 @@ struct NodeFollowers {
         return self.rule.judge(record.location, on: node, others: others)
     }
 
-    /// Warns about the copies that gained content of their own, and were rotated before this run.
+    /// Reports the copies that gained content of their own, and were rotated before this run.
     mutating func checkRotatedCopies(of splits: [StreamSplit]) throws(ConnectorError) {
         guard !self.settings.selection.isPerNode, self.channels.count > 1 else { return }
         var search = RotatedCopies(splits: splits)
@@ -183,17 +183,19 @@ struct NodeFollowers {
                     !$1.isSame || search.readers[$0.path]?.contains(other) != true
                 }.map(\.0)
             }
-            self.warn(ofUnread: unread, on: node)
+            try self.report(unread: unread, on: node)
         }
     }
 
-    private func warn(ofUnread records: [FileRecord], on node: UInt32) {
-        self.route.files.warn(
-            records.map {
-                "'\($0.location)' had content on node \(node) that is not read, because the stream reads "
-                    + "'\($0.path)' from another node; \(FileSelection.perNodeAdvice)"
-            }
-        )
+    private func report(unread records: [FileRecord], on node: UInt32) throws(ConnectorError) {
+        let losses: [String] = records.map {
+            "'\($0.location)' had content on node \(node) that is not read, because the stream reads "
+                + "'\($0.path)' from another node; \(FileSelection.perNodeAdvice)"
+        }
+        guard let loss = losses.first, !self.settings.selection.allowsPartial else {
+            return self.route.files.warn(losses)
+        }
+        throw ConnectorError(.user, retry: .never, "\(loss), or set :allow-partial true to accept the loss")
     }
 
     private static func record(named name: String) -> FileRecord? {
@@ -211,7 +213,7 @@ struct NodeFollowers {
             }
             return copy.length > first.length ? first : nil
         }
-        self.warn(ofUnread: removed, on: node)
+        try self.report(unread: removed, on: node)
         let present = zip(watched, fingerprints).filter { !$1.isEmpty }
         for (reader, group) in Dictionary(grouping: present, by: \.0.reader) {
             for (index, verdict) in zip(group.indices, try self.recognise(group.map(\.1), on: reader)) {

@@ -29,6 +29,7 @@ final class SpreadReader: FileStreamReader {
 
     private let following: ClusterFollowing
     private let readsFolders: Bool
+    private let shapes = RecordedShapes()
     private let wake: @Sendable () -> Void
     private var sources: [Source] = []
     private var splits: [Entry] = []
@@ -43,6 +44,7 @@ final class SpreadReader: FileStreamReader {
     }
 
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
+        self.shapes.reset()
         var added: [Int: [StreamSplit]] = [:]
         for split in splits {
             guard let name = NodeSplitName(split.name) else {
@@ -121,7 +123,12 @@ final class SpreadReader: FileStreamReader {
     func place(of split: Int) -> SplitPlace {
         let path = NodePath(node: self.splits[split].node, path: FileBookmark.path(in: self.splits[split].state.name))
         let shown = self.following.settings.selection.isPerNode ? path.description : path.path
-        return self.readsFolders ? FolderFields.place(of: path.path, shownAs: shown) : SplitPlace(file: shown)
+        var place = self.readsFolders ? FolderFields.place(of: path.path, shownAs: shown) : SplitPlace(file: shown)
+        guard self.splits[split].source != nil else { return place }
+        place.shape = self.shapes.shape(of: path.description) {
+            try self.following.route.cluster.open($0) ?? StoredFile(NodePath.path(of: $0))
+        }
+        return place
     }
 
     func endPosition(of split: Int) -> Int64? {

@@ -30,6 +30,7 @@ final class FollowingReader: FileStreamReader {
     private let files: FollowedFiles
     private let cutter: RecordCutter
     private let readsFolders: Bool
+    private let shapes = RecordedShapes()
 
     /// Whether a scan counts as read only after all of its files have been given to readers.
     private let awaitsAssignments: Bool
@@ -57,6 +58,9 @@ final class FollowingReader: FileStreamReader {
 
     /// The files whose last line is unterminated, each with the time at which this was first detected.
     private var unterminated: [Int: (path: String, since: Int64)] = [:]
+
+    /// Whether the input has ended, so that a last line needs no newline.
+    private var isFinishing: Bool = false
 
     /// Warnings that are logged together at the end of the poll.
     private var warnings: [String] = []
@@ -91,6 +95,7 @@ final class FollowingReader: FileStreamReader {
 
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         self.files.recall(splits, isRead: true)
+        self.shapes.reset()
         for split in splits {
             self.indexByName[split.name] = self.splits.count
             self.unfinished.append(self.splits.count)
@@ -114,8 +119,10 @@ final class FollowingReader: FileStreamReader {
             self.files.warn(self.warnings)
             self.warnings = []
         }
-        try self.files.refresh()
-        try self.update()
+        if !self.isFinishing {
+            try self.files.refresh()
+            try self.update()
+        }
         self.cutter.startBlock()
         var openedCount = 0
         while !block.isFull, self.cutter.hasCapacity, self.lender == nil {
@@ -320,7 +327,8 @@ final class FollowingReader: FileStreamReader {
     /// Moves complete records to the block, and returns whether there were any.
     private func cut(_ open: OpenSplit, into block: MessageBlock, isAtEnd: Bool) -> Bool {
         let (count, before) = (block.count, self.splits[open.index].progress)
-        self.cutter.cut(into: block, split: open.index, isAtEnd: isAtEnd, isLast: isAtEnd && open.file.isFinal)
+        let isLast: Bool = isAtEnd && (open.file.isFinal || self.isFinishing)
+        self.cutter.cut(into: block, split: open.index, isAtEnd: isAtEnd, isLast: isLast)
         let hasRecords = block.count > count
         let cursor = self.cutter.cursor
         guard hasRecords || cursor != before.cursor else { return false }
@@ -383,7 +391,17 @@ final class FollowingReader: FileStreamReader {
 
     func place(of split: Int) -> SplitPlace {
         let path = FileBookmark.path(in: self.splits[split].name)
-        return self.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
+        var place: SplitPlace = self.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
+        place.shape = self.shapes.shape(of: path) { try StoredFile($0) }
+        return place
+    }
+
+    func finishLines() -> Bool {
+        if !exchange(&self.isFinishing, with: true) {
+            self.queue = self.unterminated.keys.filter { !self.splits[$0].hasMoreToRead }.sorted(by: >)
+            self.current = nil
+        }
+        return !self.queue.isEmpty || self.current != nil
     }
 
     func isRetired(_ split: Int) -> Bool {

@@ -120,7 +120,7 @@ public struct FilesSource: Source {
         let shown = self.nodes?.selection.isPerNode == true ? split.resource : path
         var place = self.readsFolders ? FolderFields.place(of: path, shownAs: shown) : SplitPlace(file: shown)
         place.isRepeatable = !self.isPipe(split)
-        place.shape = self.shapes.shape(of: split.resource, in: self)
+        place.shape = self.shapes.shape(of: split.resource) { try self.openFile($0) }
         return place
     }
 

@@ -12,19 +12,22 @@ final class RecordedShapes: Sendable {
     /// The last directory, which suffices because its files are adjacent.
     private let last = Mutex<(directory: String, shape: TextShape)?>(nil)
 
-    func shape(of resource: String, in source: FilesSource) -> TextShape {
+    /// Returns the shape of a file's result, whose `_SUCCESS` is opened with `open`.
+    func shape(of resource: String, open: (String) throws -> (any RandomAccessFile)?) -> TextShape {
         let path = PathParts(resource)
         guard path.name.hasPrefix(OutputDirectory.partPrefix),
             !path.name.split(separator: ".").contains(where: { Self.otherFormats.contains(String($0)) })
         else { return [] }
         if let known = self.last.withLock({ $0 }), known.directory == path.directory { return known.shape }
-        let shape = (try? Self.read(path.directory + OutputDirectory.successName, in: source)) ?? []
+        let shape = (try? open(path.directory + OutputDirectory.successName).map(Self.read)) ?? []
         self.last.withLock { $0 = (path.directory, shape) }
         return shape
     }
 
-    private static func read(_ path: String, in source: FilesSource) throws(ConnectorError) -> TextShape {
-        let file = try source.openFile(path)
+    /// Forgets the last directory, because a followed one may have received another result.
+    func reset() { self.last.withLock { $0 = nil } }
+
+    private static func read(_ file: any RandomAccessFile) throws(ConnectorError) -> TextShape {
         let head = try file.bytes(at: 0, count: Int(min(file.byteCount, Int64(Self.headBytes))))
         let words = String(decoding: head, as: UTF8.self).split(separator: "\"")
         guard let name = words.firstIndex(of: "text"), name + 2 < words.count else { return [] }

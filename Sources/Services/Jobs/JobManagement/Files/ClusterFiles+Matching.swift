@@ -44,11 +44,6 @@ extension ClusterFiles {
             if let reason = search.missing { throw ConnectorError(.user, retry: .never, reason) }
             guard let files else { return try local(selection.patterns) }
             for remark in search.remarks { note(remark) }
-            if !survey.isOneDisk,
-                let text = files.partitionWarning ?? search.emptyResultWarning(files, outputs: outputs)
-            {
-                self.warn(text, noting: note)
-            }
             try self.remember(files, search, isShared: evidence == .shared)
             return files.splits
         }

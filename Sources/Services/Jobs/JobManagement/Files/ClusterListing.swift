@@ -83,23 +83,29 @@ struct ClusterListing {
                     + "results; \(FileSelection.perNodeAdvice)"
             )
         }
+        if !self.directories.isOneDisk, !self.isOwnOutput { try self.checkPartitions(of: input, outputs: outputs) }
         return input
     }
 
-    /// Returns a warning if a node has an empty result in a directory of which other nodes have partitions.
-    func emptyResultWarning(_ input: UnitedFiles, outputs: [String]) -> String? {
-        guard !self.selection.isPerNode, !self.isOwnOutput else { return nil }
+    /// Throws if several nodes have complete but different results in a partitioned directory.
+    ///
+    /// A job overwrites only the files of one node, so all but one of them may be outdated.
+    private func checkPartitions(of input: UnitedFiles, outputs: [String]) throws(ConnectorError) {
         let results = input.partitionedOutputs.sorted { $0.key < $1.key }.prefix(Self.settledSites)
+        let divided: String? = input.dividedPartitions
         for (directory, holders) in results where !outputs.contains(NodePath.path(of: String(directory))) {
-            let others: [ReplicaID] = self.nodes.filter { !holders.contains($0) }
-            guard !others.isEmpty else { continue }
+            guard divided == String(directory) || !holders.isSuperset(of: self.nodes) else { continue }
             let marker = FilePatterns(patterns: ["\(directory)/_SUCCESS"], isRecursive: false)
-            let locality = self.survey.locality(of: marker.parts, among: others, isVital: false)
-            guard let node = others.first(where: { locality.input(of: $0) != nil }) else { continue }
-            return "node \(node) has an empty result in '\(directory)', and the partitions of other nodes are read; a "
-                + "job overwrites only the files of one node, so remove any results of earlier runs"
+            let locality = self.survey.locality(of: marker.parts, among: self.nodes, isVital: false)
+            let complete: [ReplicaID] = self.nodes.filter { locality.input(of: $0) != nil }
+            guard complete.count > 1, divided == String(directory) || !holders.isSuperset(of: complete) else {
+                continue
+            }
+            throw Self.problem(
+                "nodes \(complete.list) have results of different runs in '\(directory)'; remove the old results; "
+                    + FileSelection.perNodeAdvice
+            )
         }
-        return nil
     }
 
     // MARK: Listing

@@ -90,13 +90,8 @@ struct UnitedFiles: Sendable {
     /// A job output directory that contains part files from different runs on different nodes, if there is one.
     var dividedOutput: (directory: String, nodes: [ReplicaID])? { self.division(ofPartitions: false) }
 
-    /// The warning about an output whose partitions are on different nodes, which only an appending job intends.
-    var partitionWarning: String? {
-        self.division(ofPartitions: true).map {
-            "nodes \($0.nodes.list) have different partitions of '\($0.directory)', and all are read; a job overwrites "
-                + "only the files of one node, so remove any results of earlier runs"
-        }
-    }
+    /// A directory whose partitions are on different nodes, if there is one.
+    var dividedPartitions: String? { self.division(ofPartitions: true)?.directory }
 
     /// The directories that contain the partitions of a job's output, with the nodes that have the first of them.
     var partitionedOutputs: [Substring: Set<ReplicaID>] {

@@ -388,5 +388,7 @@ final class MessageStreamInput: StreamInput {
 
     var warning: String? { self.reader.warning }
 
+    func finishLines() -> Bool { self.fileReader?.finishLines() ?? false }
+
     func close() { self.reader.close() }
 }

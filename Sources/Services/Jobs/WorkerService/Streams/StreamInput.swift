@@ -94,12 +94,15 @@ protocol StreamInput: AnyObject {
 
     /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
+    /// Prepares to read only the unterminated last lines of followed files, and returns whether any are left.
+    func finishLines() -> Bool
 
     func close()
 }
 
 extension StreamInput {
     var isAdding: Bool { false }
+    func finishLines() -> Bool { false }
     func resumeAdding(to stage: any SourceStage) throws(EngineError) {}
     var silent: SilentSplits { SilentSplits() }
     var quietMilliseconds: Int64 { .max }

@@ -80,6 +80,7 @@ final class StreamSourceSubtask: StreamSubtask {
     private var lastNumber: Int64
     private var snapshots: [Int64: [SplitProgress]] = [:]
     private var stop: (isAsked: Bool, fires: Bool) = (false, false)
+    private var hasLastLines: Bool = false
     private var hasEnded = false
     private var counted = StreamMapMetrics()
     private var sources: [SourceProgress]
@@ -131,7 +132,7 @@ final class StreamSourceSubtask: StreamSubtask {
             // Only a source transaction must be completed first.
             if !self.isInTransaction {
                 if let step = try self.takeCheckpoint() { return step }
-                if self.stop.isAsked { return try self.finish() }
+                if self.stop.isAsked, !self.readsLastLines() { return try self.finish() }
                 guard !self.isPaused else { return .waiting }
             }
             guard let feed = self.open else { return try self.poll() }
@@ -144,6 +145,13 @@ final class StreamSourceSubtask: StreamSubtask {
     }
 
     private var isInTransaction: Bool { self.feeds.contains { $0.input.isInTransaction } }
+
+    /// Returns whether a drain still has to read last lines that lack a newline, as a batch job would.
+    private func readsLastLines() -> Bool {
+        guard self.stop.fires, !self.isPaused else { return false }
+        if self.open == nil { self.hasLastLines = self.feeds.count { $0.input.finishLines() } > 0 }
+        return self.hasLastLines
+    }
 
     private func readMail() throws(EngineError) {
         if self.coverage != nil { self.mailReadAt = SystemMonotonicClock().milliseconds }

@@ -144,6 +144,8 @@ final class UnionStreamInput: StreamInput {
 
     var warning: String? { self.inputs.lazy.compactMap(\.warning).first }
 
+    func finishLines() -> Bool { self.inputs.count { $0.finishLines() } > 0 }
+
     func close() {
         for input in self.inputs { input.close() }
     }
