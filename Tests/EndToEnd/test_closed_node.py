@@ -57,6 +57,10 @@ class ClosedNode(harness.WithCluster):
         self.addCleanup(shared.stop)
         self.assertEqual([self.get(shared, user, "/v1/nodes").split()[1] for user in (OTHER, 1)], [b"200", b"403"])
 
+    @unittest.skipUnless(os.geteuid() == 0, "only root can connect as another user")
+    def test_the_port_for_other_nodes_is_closed_to_another_user(self):
+        self.assertEqual(received(OTHER, int(self.alive().listen.split(":")[-1]), b""), b"")
+
     def test_the_kafka_password_of_the_node_goes_to_no_other_broker(self):
         text = f"""(define-mapreduce j :input (kafka-topic "t" :brokers "127.0.0.1:{self.port}")
             :output (stdout) :map (lambda (r) (emit r 1)))"""

@@ -2,7 +2,7 @@ package import ClusterCore
 package import Credentials
 package import Environment
 package import GossipCore
-internal import Platform
+package import Platform
 package import RaftCore
 
 /// The configuration of a node, which is fixed when the node starts.
@@ -36,6 +36,9 @@ package struct ClusterConfiguration: Sendable {
 
     /// Additional addresses on which the node accepts connections from other nodes.
     package var moreAddresses: [NodeAddress] = []
+
+    /// The users whose nodes may connect without a certificate, or nil for anyone who can reach this node.
+    package var localUsers: LocalUsers?
 
     /// The token for joining a secured cluster, as printed by `weir cluster token`.
     package var joinToken: JoinToken?

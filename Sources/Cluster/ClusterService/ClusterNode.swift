@@ -279,6 +279,7 @@ package actor ClusterNode {
                         guard tls != nil || self.configuration.joinToken == nil else {
                             throw ChannelError.ioOnClosedChannel
                         }
+                        if tls == nil { try self.assumeIsolated { try $0.checkUser(of: channel) } }
                         try tls?.secureServer(channel, admitsNewcomers: true)
                         try channel.pipeline.syncOperations.addHandlers(
                             ByteToMessageHandler(FrameDecoder(), maximumBufferSize: 2 * Frame.bytesLimit),

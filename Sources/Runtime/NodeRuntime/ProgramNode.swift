@@ -55,8 +55,11 @@ final class ProgramNode: ClusterMembership {
         runtime: RuntimeConfiguration,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) {
-        self.isTemporary = joinParameters.directory == nil
-        self.directory = joinParameters.directory ?? Self.temporaryDirectory
+        let standard: String? = joinParameters.seedRoot.flatMap { root in
+            Self.ownSeed(joinParameters).map { "\(root)/node-\($0.host)-\($0.port)" }
+        }
+        let kept: String? = joinParameters.directory ?? standard
+        (self.isTemporary, self.directory) = (kept == nil, kept ?? Self.temporaryDirectory)
         let configuration = try Self.configuration(joinParameters, directory: self.directory)
         if !configuration.roles.isEmpty {
             // A node with a role plans or runs the jobs of other users.
@@ -147,6 +150,7 @@ final class ProgramNode: ClusterMembership {
         configuration.clusterName = joinParameters.clusterName
         configuration.seeds = joinParameters.seeds
         configuration.joinToken = joinParameters.token
+        if !joinParameters.isInsecure { configuration.localUsers = LocalUsers(group: nil) }
         let own = self.ownSeed(joinParameters)
         let isFirst = own != nil && own == joinParameters.seeds.first
         let port = joinParameters.port ?? 0

@@ -57,6 +57,9 @@ package struct RunOptions: Sendable {
     /// The directory of the program's own store, if it is not in the state directory.
     package var dataDirectory: String?
 
+    /// The directory below which a program that becomes a seed keeps the data of its node.
+    package var seedRoot: String?
+
     /// The cluster that the program's `cluster:` and `raft:` forms operate on, or nil if it has none until it joins
     /// one.
     package var access: (any ClusterAccess)?
@@ -137,6 +140,11 @@ extension RunOptions {
         String(SystemWallClock().millisecondsSince1970 + Self.duplicatesMilliseconds)
     }
 
+    /// Returns whether the value of ``duplicatesParameter`` is still in force.
+    package static func allowsDuplicates(_ deadline: String?) -> Bool {
+        SystemWallClock().millisecondsSince1970 < deadline.flatMap { Int64($0) } ?? 0
+    }
+
     /// Sets the savepoint of a submitted program, unless `savepoint` is empty.
     package mutating func start(
         from savepoint: String,
@@ -145,8 +153,7 @@ extension RunOptions {
         isCancelled: @escaping @Sendable () -> Bool
     ) {
         if !savepoint.isEmpty { self.streaming.beginning = savepoint }
-        let deadline = parameters[Self.duplicatesParameter].flatMap { Int64($0) } ?? 0
-        if SystemWallClock().millisecondsSince1970 < deadline { self.streaming.allowsDuplicates = true }
+        if Self.allowsDuplicates(parameters[Self.duplicatesParameter]) { self.streaming.allowsDuplicates = true }
         (self.streaming.startsOver, self.streaming.keepsState) = JobSubmission.consent(in: parameters)
         self.streaming.remote = SavepointAddress(savepoint).map { address in
             RemoteSavepoint(address) { url in try runtime.folder(url, parameters: parameters, isCancelled: isCancelled)

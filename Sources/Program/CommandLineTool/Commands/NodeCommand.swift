@@ -217,8 +217,7 @@ struct NodeCommand: ToolCommand {
     }
 
     private var localUsers: LocalUsers? {
-        guard self.httpTokens == nil, !self.insecure else { return nil }
-        return LocalUsers(group: self.clientGroup) ?? LocalUsers(group: nil)
+        self.insecure ? nil : LocalUsers(group: self.clientGroup) ?? LocalUsers(group: nil)
     }
 
     func validate() throws {
@@ -310,7 +309,7 @@ struct NodeCommand: ToolCommand {
             console.note("warning: --insecure gives full access to anyone who can reach this node")
         }
         var configuration = ClusterConfiguration(directory: self.data)
-        configuration.listen = listen
+        (configuration.listen, configuration.localUsers) = (listen, self.localUsers)
         configuration.seeds = self.join.compactMap { NodeAddress($0) }
         configuration.roles = self.role ?? .all
         configuration.slotCount = self.slots
@@ -318,7 +317,7 @@ struct NodeCommand: ToolCommand {
         configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()
         configuration.clusterName = self.cluster
         var access = ControlAccess()
-        (access.hosts, access.localUsers) = (self.httpHost, self.localUsers)
+        (access.hosts, access.localUsers) = (self.httpHost, self.httpTokens == nil ? self.localUsers : nil)
         if let chain = self.httpCertificate, let key = self.httpKey { access.certificate = (chain, key) }
         do {
             if let file = self.httpTokens { try access.readTokens(file) }

@@ -19,7 +19,11 @@ struct StateChoice {
 
     /// Sets the directories of a FluentAI program.
     func apply(to options: inout RunOptions, for program: Program) throws(ConnectorError) {
-        guard let origin = options.streaming.origin, !program.joinsCluster else { return }
+        guard let origin = options.streaming.origin else { return }
+        guard !program.joinsCluster else {
+            let standard: String? = self.allowsStandard && program.asksForPersistence ? StateLocation.standardRoot : nil
+            return options.seedRoot = options.streaming.stateDirectory ?? standard
+        }
         let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters))
         var planning = RunOptions()
         planning.parameters = options.parameters

@@ -209,6 +209,7 @@ struct ClusterBuiltins {
         joinParameters.secondPort = try self.port("data-port", of: options, at: range)
         joinParameters.host = options.member("host").flatMap { $0.isText ? $0.text.string : nil }
         joinParameters.directory = options.member("data").flatMap { $0.isText ? $0.text.string : nil }
+        joinParameters.seedRoot = self.context.options.seedRoot
         joinParameters.isInsecure = options.member("insecure")?.isTruthy ?? false
         if let token = options.member("token") {
             do {

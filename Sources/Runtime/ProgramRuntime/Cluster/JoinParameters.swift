@@ -17,6 +17,9 @@ package struct JoinParameters: Sendable {
     package var port: Int?
     package var secondPort: Int?
 
+    /// The directory below which a seed keeps its data if it has no directory of its own.
+    package var seedRoot: String?
+
     /// The host address that other nodes use to reach this node.
     ///
     /// If nil, a seed address that belongs to this machine is used or, failing that, the loopback address.
