@@ -124,6 +124,7 @@ struct StreamRecovery {
                     self.problem = refusal.needsSnapshot ? error.with(.needsSnapshot) : error
                     return
                 }
+                if isOwn, let problem = Self.problem(withSinksOf: manifest, in: job) { return self.problem = problem }
                 try CheckpointVerification(manifest, of: store).run()
                 self.start.state = RestoredState(
                     manifest: manifest,
@@ -155,6 +156,17 @@ struct StreamRecovery {
             retry: .never,
             "no checkpoint can be read: \(damages.joined(separator: "; "))"
         )
+    }
+
+    /// Returns an error if the pending output of one sink would be delivered to another.
+    private static func problem(withSinksOf manifest: CheckpointManifest, in job: StreamJob) -> ConnectorError? {
+        let displaced: [String] = job.options.identity.displacedSinks(since: manifest.sinkOutputs)
+        guard let name = displaced.first(where: manifest.deliveries.map(\.sink).contains) else { return nil }
+        let message: String =
+            "cannot resume: checkpoint \(manifest.number) has output for the sink \(WrittenOutput.Sink.title(of: name)), "
+            + "whose name now belongs to another sink; keep the order of the sinks, or first run the earlier program "
+            + "without new input and stop it"
+        return ConnectorError(.user, retry: .never, message, cause: ResumeRefusal())
     }
 
     private static func blobs(

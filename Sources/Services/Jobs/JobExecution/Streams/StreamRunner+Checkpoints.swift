@@ -219,6 +219,7 @@ extension StreamRunner {
         self.job.addMismatches(to: &manifest)
         for (name, ends) in self.job.outputEnds { manifest[endsOf: name] = ends.current() }
         manifest.sourceInputs = self.job.options.identity.sources
+        if self.job.options.identity.sinks.count > 1 { manifest.sinkOutputs = self.job.options.identity.sinks }
         manifest.operators = self.job.stream.operatorShapes
         manifest.aggregateShapes = self.job.stream.aggregateShapes
         manifest.operatorsWithGaps = self.recovery.operatorsWithGaps

@@ -37,6 +37,9 @@ package struct StreamIdentity: Hashable, Sendable {
 
     /// The hash of what each source reads, by the name of the source.
     package var sources: [String: String] = [:]
+
+    /// The hash of what each sink writes, by the name of the sink.
+    package var sinks: [String: String] = [:]
     package var routes: [Route] = []
 
     /// Whether the stream writes to another system or acknowledges a queue, so that a new start would do harm.
@@ -68,6 +71,15 @@ package struct StreamIdentity: Hashable, Sendable {
     package func repeats(_ stored: Set<String>, isRunning: Bool) -> Bool {
         self.routes.contains {
             stored.contains($0.key) && ($0.evidence == .state || isRunning && $0.evidence == .marker)
+        }
+    }
+
+    /// Returns the names that have passed from one sink to another, as they do if the sinks of a flow are reordered.
+    package func displacedSinks(since stored: [String: String]) -> [String] {
+        let others = { (name: String) in stored.filter { $0.key != name && self.sinks[$0.key] != $0.value }.values }
+        return stored.keys.sorted().filter { name in
+            guard let output = self.sinks[name], let earlier = stored[name], output != earlier else { return false }
+            return others(name).contains(output) || self.sinks.values.contains(earlier)
         }
     }
 

@@ -88,6 +88,12 @@ extension CheckpointManifest {
         set { self[.recordCheck] = newValue.map { [[String(Int64(bitPattern: $0)), $1 ? "1" : "0"]] } ?? [] }
     }
 
+    /// The hash of what each sink writes, by the name of the sink.
+    package var sinkOutputs: [String: String] {
+        get { self[.sinks].reduce(into: [:]) { $0[$1[0]] = $1[1] } }
+        set { self[.sinks] = newValue.sorted(by: <).map { [$0, $1] } }
+    }
+
     /// The hash of what each source reads, by the name of the source, which a colon follows in the manifest.
     package var sourceInputs: [String: String] {
         get { self[.sources].reduce(into: [:]) { $0[String($1[0].dropLast())] = $1[1] } }

@@ -23,6 +23,7 @@ struct ManifestSection: Hashable, Sendable {
     static let recordCheck = Self(name: "record-check", version: 1, need: .ignorable)
     static let outputEnds = Self(name: "output-ends", version: 1, need: .ignorable)
     static let sources = Self(name: "sources", version: 1, need: .ignorable)
+    static let sinks = Self(name: "sinks", version: 1, need: .ignorable)
 
     /// The sections that this release knows, with the columns that each of their rows has.
     private static let columns: [ManifestSection: [Column]] = [
@@ -39,6 +40,7 @@ struct ManifestSection: Hashable, Sendable {
         .recordCheck: [.number, .number],
         .outputEnds: [.text, .number],
         .sources: [.text, .text],
+        .sinks: [.text, .text],
     ]
 
     var isReadable: Bool { self.need == .ignorable || Self.columns[self] != nil }

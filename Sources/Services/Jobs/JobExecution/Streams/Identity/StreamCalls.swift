@@ -41,6 +41,9 @@ package struct StreamCalls: Sendable {
         // A pipe has other records in every run, and cannot be resumed.
         guard !self.sources.contains(where: { self.isPipe($0.call) }) else { return identity }
         let outputs = self.sinks.map { ($0.name, self.addresses($0.call, parameters), self.evidence(in: $0.call)) }
+        for (sink, addresses, _) in outputs {
+            identity.sinks[sink] = Self.hash(addresses.map(\.resource).joined(separator: "\0"))
+        }
         identity.needsState = self.sinks.contains { self.isExternal($0.call) }
         for (name, call) in self.sources {
             let inputs: [Address] = self.addresses(call, parameters)
