@@ -276,6 +276,23 @@ class BackupsOfALostCluster(WithBucket):
 
         self.expect(lambda: self.ask("/v1/maps/copy/k").strip(), "111")
 
+    def test_a_restore_does_not_repeat_a_transfer(self):
+        self.start("--backup-to", self.location)
+        self.feed(1)
+        program = self.sums("out")
+        self.write("sums.fl", '(update! (distributed-map "m") "paid" (lambda (n) (+ (or n 0) 100)))' + SUMS)
+        self.weir("submit", *program)
+        self.expect(lambda: self.files("out"), [1])
+        self.weir("backup", "create")
+        self.lose_cluster()
+        self.feed(2)
+
+        self.start("--backup-to", self.location)
+        self.weir("backup", "restore", self.location)
+
+        self.expect(lambda: self.files("out"), [1, 3])
+        self.assertEqual(json.loads(self.ask("/v1/maps/m/paid")), 100)
+
     def test_a_restore_that_would_lose_state_is_refused(self):
         self.start("--backup-to", self.location)
         self.ask("/v1/maps/m/k", "PUT", "7")

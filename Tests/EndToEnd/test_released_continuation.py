@@ -30,6 +30,11 @@ FILES = {
   (map :t))
 """,
 }
+EDITED = ARCHIVE.with_name("edited.tar.xz")
+PAYMENT = """(define paid (distributed-map "paid")) (update! paid :n (lambda (n) (inc (or n 0)))) (println (get paid :n))
+(define-dataflow job (source all (distributed-files "in.jsonl" :follow true))
+  (sink all (distributed-path "left" :format 'json)) (sink all (distributed-path "right" :format 'json)))
+"""
 STATE = ["--state", "state", "--resume"]
 
 
@@ -60,6 +65,27 @@ class ReleasedContinuation(harness.WithDirectory):
         self.assertEqual(sorted(written(self.directory, "times")), [float(f"{number}.001") for number in range(ROW_COUNT)])
 
 
+class ReleasedEdit(harness.WithDirectory):
+    def test_an_edited_program_does_not_repeat_its_write(self):
+        with tarfile.open(EDITED) as archive:
+            archive.extractall(self.directory)
+        self.write("job.fl", "\n" + PAYMENT)
+
+        printed = weir(self.directory, "run", "job.fl", *STATE, "--until-idle", "200ms")
+
+        self.assertEqual((printed, written(self.directory, "left"), written(self.directory, "right")), (["1"], [1], [1]))
+
+
+def record_edit(folder):
+    (folder / "in.jsonl").write_text("1\n")
+    (folder / "job.fl").write_text(PAYMENT)
+    with subprocess.Popen([harness.WEIR, "run", "job.fl", *STATE, "--checkpoint-interval", "1h"], cwd=folder) as running:
+        status = folder / "state/job/status"
+        serving.eventually(lambda: status.exists() and "input-records 1" in status.read_text(), "the record is read")
+        running.terminate()
+    subprocess.run(["tar", "--owner=0", "--group=0", "--numeric-owner", "-cJf", EDITED, "."], cwd=folder, check=True)
+
+
 def record(folder):
     for name, text in FILES.items():
         (folder / name).write_text(text)
@@ -75,5 +101,6 @@ def record(folder):
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as directory:
-        record(pathlib.Path(directory))
+    for recorder in record, record_edit:
+        with tempfile.TemporaryDirectory() as directory:
+            recorder(pathlib.Path(directory))

@@ -3,6 +3,7 @@ import http.server
 import json
 import pathlib
 import shutil
+import socket
 import stat
 import subprocess
 import threading
@@ -112,6 +113,18 @@ class Topics(WithTopics):
 
         self.assertEqual(self.numbers(), [1, 3])
 
+    def test_reordered_sinks_do_not_exchange_their_output(self):
+        text = '(define-dataflow job (source all (kafka-topic "in")) (sink all (kafka-topic "%s")) (sink all (kafka-topic "%s")))'
+        first = self.start("job", text % ("out", "other"), "--checkpoint-interval", "1h")
+        self.wait_for_input(".weir/state/*", 1)
+        first.terminate()
+        self.ended(first)
+
+        code, log = self.run_once("job", text % ("other", "out"))
+
+        self.assertEqual((code, self.numbers(), self.numbers("other")), (1, [1], [1]))
+        self.assertIn("keep the order of the sinks", log)
+
     def test_a_drained_window_is_not_written_again(self):
         text = """(define-stream-processor counts :source (kafka-topic "in") :sink (kafka-topic "out")
                     (window (tumbling-window "1 d") (group-by :k (aggregate :n (count)))))"""
@@ -195,6 +208,42 @@ class Files(harness.WithDirectory):
 
         self.assertEqual(printed, [["runs 1 true"], ["runs 2 false"]])
 
+    def test_an_edited_stream_does_not_repeat_its_transfer_but_changes_its_settings(self):
+        text = """(define m (distributed-map "m")) %s (update! m :paid (lambda (paid) (+ (or paid 0) %d))) (put! m :limit %d)
+                  (println (get m :paid) (get m :limit))
+                  (define-stream-processor job :source (distributed-files "in.jsonl" :follow true) :time :at
+                    :sink (distributed-path "out" :format 'json) (filter :n))"""
+        (self.folder / "job.fl").write_text(text % ("", 100, 1))
+        first = serving.Running(harness.WEIR, self.folder, self.folder / "job.fl", "--state", "state", "--checkpoint-interval", "100ms")
+        self.addCleanup(first.stop)
+        serving.eventually(self.numbers, "the stream writes")
+        first.process.kill()
+        first.process.wait()
+        options = ("--state", "state", "--resume", "--until-idle", "100ms")
+
+        self.assertIn("no operation was repeated", self.run_once(text % ("", 200, 1), *options).stderr)
+        self.assertEqual(self.succeed(text % ('(define _unit "cent")', 100, 2), *options), ["100 2"])
+
+    def test_a_drain_reads_a_last_line_without_a_newline(self):
+        (self.folder / "in.csv").write_text("n\n1\n2")
+        text = """(define-stream-processor job :source (distributed-files "in.csv" :format (csv :header true) :follow true)
+                    :sink (distributed-path "out" :format 'json) (filter :n))"""
+
+        self.succeed(text, "--until-idle", "100ms", "--drain")
+
+        self.assertEqual(self.numbers(), ["1", "2"])
+
+    def test_a_seed_keeps_a_persistent_queue(self):
+        reservation = self.enterContext(socket.socket())
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        port = reservation.getsockname()[1]
+        text = f"""(cluster:join "shop" :seeds ["127.0.0.1:{port}"] :gossip-port {port})
+                   (define q (distributed-queue "q" :durability 'persistent)) """
+        self.succeed(text + "(enqueue! q 7)")
+
+        self.assertEqual(self.succeed(text + "(println (dequeue! q))"), ["7"])
+
     def test_a_job_that_a_full_ledger_could_not_record_does_not_append_again(self):
         text = """(define-mapreduce load :input (distributed-files "in.jsonl") :output (distributed-queue "q")
                     :map (lambda (line) (emit 1 line)))
@@ -254,3 +303,18 @@ class WithoutMarkers(harness.WithCluster):
 
         self.assertIn(f"{job} has already written the same input", done.stderr)
         self.assertEqual(len(server.bodies), 1)
+
+    def test_an_edited_replacement_sends_only_its_new_messages(self):
+        source = self.write("empty.jsonl", "")
+        text = f"""(define m (distributed-map "paid")) (define (pay n) (update! m "sum" (lambda (sum) (+ (or sum 0) n)))) %s
+                   (define-stream-processor idle :source (distributed-files "{source}" :follow true) :sink (stdout) (filter :n))"""
+
+        def paid():
+            return serving.request(self.alive().http, "GET", "/v1/maps/paid/sum").json
+
+        self.submit("pay.fl", text % "(pay 100)")
+        serving.eventually(lambda: paid() == 100, "the payment is made")
+
+        self.weir("submit", self.write("pay.fl", text % "\n(pay 100) (pay 1)"), "--replace")
+
+        self.assertEqual(paid(), 101)

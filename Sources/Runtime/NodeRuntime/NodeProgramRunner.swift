@@ -4,6 +4,7 @@ internal import DataCore
 internal import DataService
 internal import Engine
 internal import FluentSyntax
+internal import FoundationEssentials
 internal import JobExecution
 internal import JobManagement
 internal import JobPlan
@@ -117,6 +118,10 @@ struct NodeProgramRunner: ProgramRunner {
             replace: attempt.submission.replacesRunning ? replace : nil
         )
         actors.inheritedJournal = attempt.submission.inheritedJournal
+        actors.editedJournal = attempt.submission.editedJournal
+        actors.savedCalls = (attempt.submission.savedCallText ?? "").split(separator: " ").compactMap {
+            Data(base64Encoded: String($0)).map { [UInt8]($0) }
+        }
         actors.isOnTrial = { [job = attempt.job] in CatalogClient(node: node, job: job).isReplacing }
         return actors
     }

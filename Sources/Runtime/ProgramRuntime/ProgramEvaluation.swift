@@ -103,6 +103,8 @@ struct ProgramEvaluation: ~Copyable {
             if !self.context.wasCancelled { throw .failed(error.code.message) }
         }
         if let deviation = self.machine.host.journal.deviation { throw self.problem(deviation) }
+        // An edited program may make fewer calls than were recorded.
+        self.context.hasCallsToReplay.withLock { $0 = false }
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
     }
 

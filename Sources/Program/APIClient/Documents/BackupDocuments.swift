@@ -35,6 +35,9 @@ package struct BackupManifest: Codable, Sendable {
         /// Whether the program had started to commit a batch job, or nil in the backups of earlier releases.
         package var hasCommittedBatch: Bool?
 
+        /// Whether the submission lacks top-level calls that the program has made, or nil in the backups of 0.6.0.
+        package var lacksCalls: Bool?
+
         package init(id: String, submission: SubmissionDocument) { (self.id, self.submission) = (id, submission) }
     }
 

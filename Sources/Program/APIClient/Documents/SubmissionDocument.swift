@@ -39,6 +39,9 @@ package struct SubmissionDocument: Codable, Sendable {
     /// Whether the streams keep state that other definitions have computed.
     package var keepState: Bool?
 
+    /// The top-level calls that a restored job has already made, as its backup stores them.
+    package var calls: String?
+
     /// The client's working directory, with which the meaning of relative paths is compared.
     package var directory: String?
 

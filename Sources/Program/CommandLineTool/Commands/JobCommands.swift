@@ -115,7 +115,7 @@ struct SubmitCommand: ToolCommand {
     @Flag(help: "With --from s3://..., continue the output of the job that was saved.")
     var takeOver = false
 
-    @Flag(help: "With --from or --replace, continue although a sink has lost its commit marker or has later output.")
+    @Flag(help: "With --from or --replace, continue although output or edited top-level calls may be repeated.")
     var allowDuplicates = false
 
     @Flag(help: ArgumentHelp(StreamingArguments.keepStateHelp))

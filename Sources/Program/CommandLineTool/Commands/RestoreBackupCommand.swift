@@ -89,10 +89,10 @@ struct RestoreBackupCommand: ToolCommand {
                     "warning: \(job.id) adds to its earlier output, so input that it reads again appears twice"
                 )
             }
-            if backup.manifest.spaceCount > 0, jobs.contains(where: { !QueryFile.isSQL($0.submission.name ?? "") }) {
-                console.note(
-                    "warning: the programs evaluate their top-level forms again, including any writes and messages"
-                )
+            if backup.manifest.spaceCount > 0,
+                jobs.contains(where: { $0.lacksCalls == nil && !QueryFile.isSQL($0.submission.name ?? "") })
+            {
+                console.note("warning: this backup has no journals, so the programs repeat their top-level writes")
             }
             let failed = jobs.filter { job in console.reporting { try self.start(job, console) } != .done }
             guard !failed.isEmpty else { return .done }
@@ -175,6 +175,7 @@ struct RestoreBackupCommand: ToolCommand {
         let isUnedited = text.split(separator: "\n") == job.submission.source.split(separator: "\n")
         (job.submission.source, job.isMasked) = (text, job.isMasked && isUnedited && text.contains("***"))
         (job.submission.job, job.submission.options) = (nil, nil)
+        if self.allowDuplicates, !stored.isMasked { job.submission.calls = nil }
         return job
     }
 
@@ -206,6 +207,14 @@ struct RestoreBackupCommand: ToolCommand {
                 problems.append(
                     "\(title) has no savepoint, so its finished batch jobs would run again; add --overwrite if they "
                         + "replace their output, or --allow-duplicates"
+                )
+            }
+            if job.lacksCalls == true, !self.allowDuplicates,
+                !self.program.contains(where: { $0.hasPrefix("\(job.id)=") })
+            {
+                problems.append(
+                    "\(title) has made more top-level calls than a backup records, and would repeat them; add "
+                        + "--program \(job.id)=FILE with a program that omits them, or --allow-duplicates"
                 )
             }
             if job.isMasked {

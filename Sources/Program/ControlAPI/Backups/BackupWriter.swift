@@ -80,6 +80,7 @@ struct BackupWriter {
         manifest.spaceCount = lines.spaceCount
         for (job, staged) in jobs {
             var entry = Self.entry(of: job)
+            entry.saveCalls(of: job, in: snapshot.store)
             let (origin, target) = (job.program.savepoint, folder[entry.id])
             // A restored queue has other item numbers, and starts with the first item that is unread.
             entry.streams = try staged.upload(to: target, omitting: snapshot.queueSplits).map(\.stream)
@@ -194,5 +195,18 @@ struct BackupWriter {
                 return .failure(BackupError(problem.detail))
             } catch { return .failure(error) }
         }.take().get()
+    }
+}
+
+extension BackupManifest.Job {
+    /// Adds the journal of a job to its submission, so that a restore does not repeat its top-level calls.
+    fileprivate mutating func saveCalls(of job: JobCatalog.Job, in store: DataStore) {
+        let text: String? = ProgramJournal.notes(of: job.journal, in: store)?
+            .map { Data($0.content).base64EncodedString() }.joined(separator: " ")
+        guard let text, text.utf8.count <= JobSubmission.parameterBytesLimit else { return self.lacksCalls = true }
+        // A job that has just been restored may not have copied its calls yet.
+        let saved: String = job.program.savedCallText ?? ""
+        let longer: String = saved.utf8.count > text.utf8.count ? saved : text
+        (self.submission.calls, self.lacksCalls) = (longer.isEmpty ? nil : longer, false)
     }
 }

@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import JobManagement
 internal import JobsCore
+internal import ProgramRuntime
 
 extension JobRoutes {
     /// Refuses a program whose streams would repeat another job's output, and lets it replay its predecessor's calls.
@@ -23,6 +24,12 @@ extension JobRoutes {
         // A program without data has only HTTP calls to replay, and a replacement is the way to renew their results.
         guard program.predecessor != 0, candidate.review.keepsData else { return }
         let old: JobCatalog.Job = try await self.job(program.predecessor)
-        if old.isUnchanged(in: program) { candidate.program.inheritedJournal = old.journal }
+        if old.isUnchanged(in: program) {
+            candidate.program.inheritedJournal = old.journal
+        } else if !RunOptions.allowsDuplicates(
+            program.parameters.first { $0.name == RunOptions.duplicatesParameter }?.value
+        ) {
+            candidate.program.editedJournal = old.journal
+        }
     }
 }

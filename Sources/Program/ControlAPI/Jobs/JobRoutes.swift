@@ -219,7 +219,7 @@ struct JobRoutes {
         }
         program.restart = Self.restartPolicy(of: body)
         (program.startsOver, program.keepsState) = (body.fromStart ?? false, body.keepState ?? false)
-        program.job = body.job ?? ""
+        (program.job, program.savedCallText) = (body.job ?? "", body.calls)
         program.optionValues = Array(body.options ?? Data())
         if key != nil { program.payload = try Self.digest(of: body) }
         if let address = try await self.bucketSavepoint(of: body, context) {

@@ -294,7 +294,7 @@ struct ActorBuiltins {
         to request: ActorRequest,
         at range: SourceRange
     ) throws(EvaluationError) -> CallNote.Outcome {
-        let call = self.journal.isOn ? CallNote.Fingerprint([Value(request.number)], at: range) : nil
+        let call = self.journal.isOn ? self.journal.fingerprint([Value(request.number)], at: range) : nil
         if let call, let known = try self.journal.recall(call, at: range) {
             self.requests.close(request, with: known)
             return known

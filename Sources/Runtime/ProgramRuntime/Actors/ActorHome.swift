@@ -22,6 +22,12 @@ package struct ClusterActors: Sendable {
     /// The earlier job whose journal this job continues.
     package var inheritedJournal: UInt64?
 
+    /// The journal of the earlier version of an edited program.
+    package var editedJournal: UInt64?
+
+    /// The records of the job's journal in the backup from which it was restored.
+    package var savedCalls: [[UInt8]] = []
+
     /// A function that returns whether the given cluster job is still active, and thus whether its actors are running.
     package let isOpen: @Sendable (_ job: UInt64) -> Bool
 

@@ -45,8 +45,12 @@ final class CallJournal {
         if let local = self.context.data.localJournal {
             let writer: JournalWriter = try self.context.openData()
             self.context.hasCallsToReplay.withLock { $0 = true }
-            try local.begin(in: writer.log)
+            let edited: [UInt64] = try local.begin(in: writer.log)
             (self.left, self.isOn) = (try writer.takeOver(by: self.context.calls(writer))[...], true)
+            for other in edited {
+                try self.adopt(CallNote.binding(try writer.notes(of: other, by: self.context.calls(writer))), writer)
+                try LocalJournal.remove(other, from: writer.log)
+            }
             self.context.hasCallsToReplay.withLock { $0 = self.isReplaying }
             if self.isReplaying { self.context.observer.log(.info, "continuing the unfinished run of this program") }
         }
@@ -54,6 +58,10 @@ final class CallJournal {
         let writer = try self.context.openData()
         self.left = try writer.takeOver(by: self.context.calls(writer))[...]
         self.isOn = true
+        try self.adopt(cluster.savedCalls, writer)
+        if let other = cluster.editedJournal {
+            try self.adopt(CallNote.binding(try writer.notes(of: other, by: self.context.calls(writer))), writer)
+        }
         // If this run was suspended while another run ended the job, the journal is gone and this run will soon be
         // cancelled.
         while !cluster.isOpen(cluster.job) {
@@ -62,18 +70,33 @@ final class CallJournal {
         }
     }
 
+    /// Copies the records of another journal to the start of this one, as far as an earlier run has not done so.
+    private func adopt(_ notes: [[UInt8]], _ writer: JournalWriter) throws(EvaluationError.Code) {
+        guard notes.count > self.left.count else { return }
+        let calls: DataCalls = self.context.calls(writer)
+        for note in notes.dropFirst(self.left.count) { try writer.post([], noting: [note], isUrgent: false, by: calls) }
+        try writer.flush(by: calls)
+        self.left = try writer.takeOver(by: calls)[...]
+    }
+
+    func fingerprint(_ arguments: [Value], at range: SourceRange) -> CallNote.Fingerprint {
+        CallNote.Fingerprint(arguments, at: range, in: self.context.source)
+    }
+
     /// Performs a call that must not be repeated after a restart.
     ///
     /// If the call changes the store, `body` includes ``notes(for:)`` in the same transaction. Any other outcome is
     /// journaled by this function.
     func performOnce(
         _ arguments: [Value],
+        isRepeatable: Bool = false,
         at range: SourceRange,
         in arena: inout Arena,
         _ body: (inout Arena) throws(EvaluationError) -> Value
     ) throws(EvaluationError) -> Value {
         guard self.isOn else { return try body(&arena) }
-        let call = CallNote.Fingerprint(arguments, at: range)
+        var call: CallNote.Fingerprint = self.fingerprint(arguments, at: range)
+        call.isRepeatable = isRepeatable
         if let outcome = try self.recall(call, at: range) {
             return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
                 try outcome.value(arguments, in: &arena)
@@ -94,7 +117,7 @@ final class CallJournal {
     /// Returns whether the next entry to replay belongs to another call.
     func skips(_ arguments: [Value], at range: SourceRange) -> Bool {
         guard self.isOn, let next = self.left.first else { return false }
-        return (try? CallNote(next.content))?.call != CallNote.Fingerprint(arguments, at: range)
+        return (try? CallNote(next.content))?.call.matches(self.fingerprint(arguments, at: range)) != true
     }
 
     /// Returns the result that an earlier run recorded for the given call, or nil if no earlier run reached it.
@@ -104,14 +127,14 @@ final class CallJournal {
     ) throws(EvaluationError) -> CallNote.Outcome? {
         if let deviation = self.deviation { throw deviation }
         guard let next = self.left.popFirst() else { return nil }
-        if let note = try? CallNote(next.content), note.call == call {
+        if let note = try? CallNote(next.content), note.call.matches(call) {
             if self.left.isEmpty { self.context.hasCallsToReplay.withLock { $0 = false } }
             return note.outcome
         }
         let message =
-            "cannot resume the program: its behaviour differs from the earlier run; no operation was repeated; make "
-            + "the program independent of values that can change, such as job results, and submit the remaining work, "
-            + "or repeat all operations with 'weir run --allow-duplicates'"
+            "cannot resume the program: its behaviour differs from the earlier run; no operation was repeated; keep "
+            + "the calls that it has made and add new ones after them, make it independent of values that can change, "
+            + "such as job results, or repeat all operations with --allow-duplicates"
         let deviation = EvaluationError(.host(message: message), at: range)
         self.deviation = deviation
         throw deviation

@@ -9,7 +9,7 @@ internal import Storage
 /// The journal in which a run of `weir run` records its top-level calls until it has ended normally.
 ///
 /// Several programs can share a store, so the upper half of a journal's number is the hash of the file's name. The lower
-/// half is that of the text and the parameters, because another program cannot replay the calls.
+/// half is that of the text and the parameters, so that a run notices an edit.
 struct LocalJournal: Sendable {
     private static let timeoutMilliseconds: Int64 = 10_000
 
@@ -17,6 +17,7 @@ struct LocalJournal: Sendable {
 
     /// Whether the user has accepted that the calls of an unfinished run are made again.
     private let startsOver: Bool
+    private let definesStream: Bool
 
     /// Returns nil unless the program has a store of its own that outlasts it.
     init?(_ program: Program, _ options: RunOptions) {
@@ -26,24 +27,29 @@ struct LocalJournal: Sendable {
         let name: UInt64 = CheckpointManifest.hash((origin.program.split(separator: "/").last ?? "").utf8)
         let content: UInt64 = CheckpointManifest.hash(program.source.bytes + origin.parameters.utf8)
         (self.number, self.startsOver) = (name << 32 | content >> 32, options.streaming.allowsDuplicates)
+        self.definesStream = program.definesStream
     }
 
     /// A lock excludes other runs, so all of them have the same epoch.
     var journal: ProgramJournal { ProgramJournal(job: self.number, epoch: 1) }
 
-    /// Removes the journals of other versions of the program.
-    func begin(in log: any DataLog) throws(EvaluationError.Code) {
+    /// Returns the journals of other versions of the program that this run continues, and removes the rest.
+    ///
+    /// Without a stream to resume, an edited program is a new one.
+    func begin(in log: any DataLog) throws(EvaluationError.Code) -> [UInt64] {
         let stored: [UInt64] = log.inspect { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
-        for other in stored.sorted() where other >> 32 == self.number >> 32 && (other != self.number || self.startsOver)
-        {
-            try Self.remove(other, from: log)
+        let others: [UInt64] = stored.sorted().filter {
+            $0 >> 32 == self.number >> 32 && ($0 != self.number || self.startsOver)
         }
+        if self.definesStream, !self.startsOver { return others }
+        for other in others { try Self.remove(other, from: log) }
+        return []
     }
 
     /// Removes the journal, so that the next run is a new one.
     func end(in log: any DataLog) throws(EvaluationError.Code) { try Self.remove(self.number, from: log) }
 
-    private static func remove(_ number: UInt64, from log: any DataLog) throws(EvaluationError.Code) {
+    static func remove(_ number: UInt64, from log: any DataLog) throws(EvaluationError.Code) {
         let outcome = try DataCalls(log, timeoutMilliseconds: Self.timeoutMilliseconds) { false }
             .commit(ProgramJournal.removal(of: number))
         guard case .done = outcome else { throw DataCalls.refusal(outcome) }

@@ -59,7 +59,8 @@ struct ProgramHost: ~Copyable, MachineHost {
             return try self.dispatch(builtin, arguments, at: range, in: &arena)
         }
         let journal = self.journal
-        return try journal.performOnce(arguments, at: range, in: &arena) { arena throws(EvaluationError) in
+        return try journal.performOnce(arguments, isRepeatable: builtin.isRepeatable, at: range, in: &arena) {
+            arena throws(EvaluationError) in
             try self.dispatch(builtin, arguments, at: range, in: &arena)
         }
     }

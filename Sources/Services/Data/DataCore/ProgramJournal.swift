@@ -95,7 +95,7 @@ package struct ProgramJournal: Sendable {
     /// `row` is the journal's current head row.
     package mutating func claim(_ row: DataStore.Row?) throws(Obstacle) -> DataTransaction {
         if let row {
-            guard let last = Self.head(in: row), last.epoch <= self.head.epoch else { throw .superseded }
+            guard let last = Self.head(in: row.value), last.epoch <= self.head.epoch else { throw .superseded }
             guard last.isComplete else { throw .incomplete }
             (self.head.noteCount, self.head.noteBytes) = (last.noteCount, last.noteBytes)
             self.proposed.serial = last.serial
@@ -139,7 +139,7 @@ package struct ProgramJournal: Sendable {
     /// - Returns: True if an earlier submission of the transaction committed, or false if the transaction must be
     ///   rebuilt.
     package mutating func resolve(_ row: DataStore.Row?) throws(Obstacle) -> Bool {
-        let found = row.flatMap { Self.head(in: $0) }
+        let found = row.flatMap { Self.head(in: $0.value) }
         guard !self.isOfJob || found?.epoch == self.head.epoch else { throw .superseded }
         self.version = row?.version ?? 0
         if found == self.proposed { self.head = self.proposed }
@@ -150,11 +150,27 @@ package struct ProgramJournal: Sendable {
 
     /// Appends a page's journal entries to `notes`, replacing the entries of any abandoned transaction.
     package static func read(_ page: QueueItem, into notes: inout [Note]) throws(Obstacle) {
-        var reader = MessageReader(page.content)
+        try self.read(page.content, version: page.version, into: &notes)
+    }
+
+    /// Returns the entries of a job's journal in a copy of the store, or nil if the journal has overflowed.
+    package static func notes(of job: UInt64, in store: DataStore) -> [Note]? {
+        let key: DataKey = ProgramJournal(job: job, epoch: 0).key
+        let entries = { (kind: DataStore.Entry.Kind) -> [DataStore.Entry] in
+            store.entries(kind, inBucket: key.bucket) { $0 == key.space }.filter { $0.key == key }
+        }
+        guard entries(.row).allSatisfy({ self.head(in: $0.content)?.isComplete == true }) else { return nil }
+        var notes: [Note] = []
+        do { for page in entries(.item) { try self.read(page.content, version: 0, into: &notes) } } catch { return nil }
+        return notes
+    }
+
+    private static func read(_ page: [UInt8], version: UInt64, into notes: inout [Note]) throws(Obstacle) {
+        var reader = MessageReader(page)
         guard let first = try? reader.readCount(limit: notes.count),
             let contents = try? reader.readArray({ reader throws(MessageError) in try reader.readBytes() })
         else { throw .incomplete }
-        notes.replaceSubrange(first..., with: contents.map { Note(content: $0, version: page.version) })
+        notes.replaceSubrange(first..., with: contents.map { Note(content: $0, version: version) })
     }
 
     private static func bytes(of head: Head) -> [UInt8] {
@@ -164,8 +180,8 @@ package struct ProgramJournal: Sendable {
         return writer.bytes
     }
 
-    private static func head(in row: DataStore.Row) -> Head? {
-        var reader = MessageReader(row.value)
+    private static func head(in bytes: [UInt8]) -> Head? {
+        var reader = MessageReader(bytes)
         return try? Head(
             epoch: reader.read(),
             serial: UInt64(reader.readCount()),

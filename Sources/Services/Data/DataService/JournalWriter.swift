@@ -94,10 +94,25 @@ package final class JournalWriter: Sendable {
             }
         }
         self.state.withLock { $0.journal = journal }
+        return try Self.notes(at: journal.key, by: calls)
+    }
+
+    /// Reads the entries of another job's journal, which that job can still continue.
+    package func notes(of job: UInt64, by calls: DataCalls) throws(EvaluationError.Code) -> [ProgramJournal.Note] {
+        var journal = ProgramJournal(job: job, epoch: .max)
+        let row: DataStore.Row? = try calls.row(journal.key)
+        _ = try Self.passing { () throws(ProgramJournal.Obstacle) in try journal.claim(row) }
+        return try Self.notes(at: journal.key, by: calls)
+    }
+
+    private static func notes(
+        at key: DataKey,
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) -> [ProgramJournal.Note] {
         var notes: [ProgramJournal.Note] = []
         var last: UInt64 = 0
         while true {
-            let pages = try calls.read(.items(journal.key, after: last)) { try DataStore.items(from: $0) }
+            let pages = try calls.read(.items(key, after: last)) { try DataStore.items(from: $0) }
             for page in pages.elements {
                 try Self.passing { () throws(ProgramJournal.Obstacle) in try ProgramJournal.read(page, into: &notes) }
                 last = page.number
@@ -114,8 +129,8 @@ package final class JournalWriter: Sendable {
             throw .host(
                 message:
                     "cannot resume the program: its journal had exceeded the size limit; no operation was repeated; "
-                    + "submit the remaining work as a new program, or repeat all operations with 'weir run "
-                    + "--allow-duplicates', and use actors for work that runs indefinitely"
+                    + "submit the remaining work as a new program, or repeat all operations with "
+                    + "--allow-duplicates, and use actors for work that runs indefinitely"
             )
         }
     }

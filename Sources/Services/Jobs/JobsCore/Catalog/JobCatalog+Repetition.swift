@@ -22,7 +22,7 @@ extension [JobCatalog.Job] {
             return job.state != .finished && job.program.routes != nil && !continued.contains(job.id)
         }
         // A job also keeps the positions of its watches in its own journal.
-        return Set(needing.flatMap { [$0.journal, $0.id] })
+        return Set(needing.flatMap { [$0.journal, $0.id, $0.program.editedJournal ?? $0.id] })
     }
 }
 

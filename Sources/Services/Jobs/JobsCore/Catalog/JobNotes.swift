@@ -9,6 +9,8 @@ package import CoreTypes
 /// values.
 struct JobNotes: Hashable, Sendable {
     enum Name: String, CaseIterable {
+        case calls = "weir.calls"
+        case editedJournal = "weir.edited-journal"
         case fromStart = "weir.from-start"
         case journal = "weir.journal"
         case keepState = "weir.keep-state"
@@ -152,6 +154,18 @@ extension JobSubmission {
     package var inheritedJournal: UInt64? {
         get { self.notes[.journal].flatMap { UInt64($0) } }
         set { self.note(newValue.map { String($0) }, as: .journal) }
+    }
+
+    /// The journal of the job that this one continues with an edited program.
+    package var editedJournal: UInt64? {
+        get { self.notes[.editedJournal].flatMap { UInt64($0) } }
+        set { self.note(newValue.map { String($0) }, as: .editedJournal) }
+    }
+
+    /// The records of the job's journal in a backup, in base64 and separated by spaces.
+    package var savedCallText: String? {
+        get { self.notes[.calls] }
+        set { self.note(newValue, as: .calls) }
     }
 
     /// Whether the values of the top-level forms are included in the printed output.
