@@ -45,6 +45,9 @@ class Mistakes(WithSales):
             ("never-emits", job("(lambda (sale) [sale 1])")),
             ("symbol-as-field", job("(lambda (sale) (emit (get sale 'shop) 1))")),
             ("combiner-changes-result", job(BY_SHOP, ":combiner sum :reduce (lambda (shop all) (emit shop (count all)))")),
+            ("combiner-changes-result", job(BY_SHOP, ":combiner sum :reduce (lambda (shop all) (emit shop (sum (map inc all))))")),
+            ("combiner-changes-result", job(BY_SHOP, ":combiner (lambda (all) (mean all)) :reduce (lambda (shop all) (emit shop (mean all)))")),
+            ("unknown-field", stream("(map (lambda (sale) {:shop 1 :cents (get sale :cents)}))" + window(":shop", ":n (sum :cnets)"))),
             ("constant-seed", "(define (coin) (random 7))" + job("(lambda (sale) (emit sale (coin)))")),
             ("unrepeatable-write", '(define n (distributed-counter "n"))' + stream("(map (lambda (sale) (increment! n) sale))")),
             ("unknown-field", job("(lambda (sale) (emit (get sale :branch) 1))")),
@@ -117,6 +120,13 @@ class CorrectPrograms(WithSales):
         rows = self.results(f"""(define-dataflow flow (source sales {SOURCE})
             (flow last sales (group-by :shop (aggregate :code (max :code)))) (sink last (stdout)))""")
         self.assertEqual(sorted(row["code"] for row in rows), ["100", "x1"])
+
+    def test_top_ranks_titles_of_which_some_are_numbers(self):
+        self.records({"title": title} for title in ["1984", "300", "Alien"])
+        done = self.run_program(f"""(define-dataflow flow (source films {SOURCE})
+            (flow first films (filter (lambda (film) (!= (get film :title) "300"))) (flat-map (lambda (film) [film {{:title "7"}}]))
+              (top 1 :by :title)) (sink first (stdout)))""")
+        self.assertEqual(json.loads(done.stdout), {"title": "1984"})
 
     def test_a_value_may_be_compared_with_both_a_string_and_a_number(self):
         function = '(lambda (sale) (when (or (= (get sale :ts) "0") (= (get sale :ts) %d)) (emit "first" 1)))' % START

@@ -91,11 +91,15 @@ package protocol TableReader: AnyObject {
     /// The total number of malformed records that this reader has skipped.
     var rejectedCount: Int64 { get }
 
+    /// The number of records that this reader has consumed, or nil if each of them is one row.
+    var inputCount: Int64? { get }
+
     /// The reader itself if its rows are stored in groups with statistics.
     var rowGroups: (any RowGroupReader)? { get }
 }
 
 extension TableReader {
+    package var inputCount: Int64? { nil }
     package var rowGroups: (any RowGroupReader)? { nil }
 }
 

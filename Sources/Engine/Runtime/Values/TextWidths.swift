@@ -56,9 +56,11 @@ package struct TextWidths: BitwiseCopyable, Sendable {
     package func check(_ extreme: Value, of operation: String) throws(EvaluationError.Code) {
         guard self.areMixed, extreme.has(.string), TextWidths(extreme.text).bits != 0 else { return }
         let shown = extreme.text.slice(0, min(extreme.text.count, Self.shownBytes)).string
-        throw .mistake(
-            "\(operation) compares strings that spell numbers of different lengths, such as \"\(shown)\"; as strings, "
-                + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
-        )
+        throw .mistake(Self.problem(of: operation, example: ", such as \"\(shown)\""))
+    }
+
+    package static func problem(of operation: String, example: String = "") -> String {
+        "\(operation) compares strings that spell numbers of different lengths\(example); as strings, "
+            + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
     }
 }

@@ -113,7 +113,7 @@ extension FieldCheck {
         case .records(let form, let part):
             self.enter(part, of: job)
             let shape = self.visit(form, records.shape)
-            return form.hasWindow ? Records() : Records(shape: shape, resources: records.resources)
+            return form.hasWindow ? Records() : Records(shape: shape, resources: self.resources)
         case .group(let form, let part):
             self.enter(part, of: job)
             return self.groups(form, of: self.visit(form, records.shape))

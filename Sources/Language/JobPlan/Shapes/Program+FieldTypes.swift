@@ -129,7 +129,10 @@ struct FieldCheck {
             case .enrich:
                 let name = self.option(ProcessorForm.asOption(index))
                 record = name == nil ? .unknown : record.adding(field: name?.constant?.optionText)
-            case .map, .flatMap: record = .unknown
+            case .map:
+                record = Self.fields(writtenIn: self.lambda(self.option(ProcessorForm.stepOption(index)))?.body)
+                if record != .unknown { self.resources = [] }
+            case .flatMap: record = .unknown
             }
         }
         if stages.contains(where: { ![.keyBy, .deduplicate].contains($0.kind) }) { record = .unknown }
@@ -150,6 +153,17 @@ struct FieldCheck {
             if let total, shape == .text { self.checkTotal(total, of: .texts, at: input.range) }
         }
         return record
+    }
+
+    /// Returns the fields of the map literal with which a function ends, if it does.
+    private static func fields(writtenIn body: Expression?) -> FieldShape {
+        switch body?.kind {
+        case .let(_, let inner): return self.fields(writtenIn: inner)
+        case .map(let entries):
+            let names: [String] = entries.compactMap { $0.key.constant?.optionText }
+            return names.count == entries.count ? .fields(Dictionary(names.map { ($0, .unknown) }) { $1 }) : .unknown
+        default: return .unknown
+        }
     }
 
     mutating func noteKey(_ key: Expression?) {

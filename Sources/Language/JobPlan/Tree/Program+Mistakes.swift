@@ -24,6 +24,15 @@ extension Program {
         let definitions = self.definitions
         return self.jobs.compactMap { job in
             let option = { (name: String) in job.options.first { $0.name == name }?.value }
+            if case .lambda(let combiner)? = option("combiner")?.kind,
+                case .builtin(let builtin, _) = combiner.body.kind,
+                [.mean, .median, .quantile, .variance, .standardDeviation].contains(builtin)
+            {
+                let message: String =
+                    "\(builtin.name) cannot be a :combiner, because it would be applied to its own results"
+                let help: String = "remove :combiner; the planner applies partial aggregation automatically"
+                return Diagnostic(.error, "combiner-changes-result", message, help: help, at: combiner.body.range)
+            }
             guard job.kind == .mapReduce, case .builtin(let combiner)? = option("combiner")?.constant,
                 var reduce = option("reduce")
             else { return nil }
@@ -44,11 +53,12 @@ extension Lambda {
         func isValues(_ expression: Expression) -> Bool {
             switch expression.kind {
             case .variable(let variable): variable == self.parameters.last
-            case .builtin(.map, let arguments): isValues(arguments[1])
+            case .builtin(.map, let arguments), .builtin(.filter, let arguments): isValues(arguments[1])
             case .forEach(_, let sequence, _, false): isValues(sequence)
             default: false
             }
         }
+        func isDerived(_ expression: Expression) -> Bool { if case .variable = expression.kind { false } else { true } }
         var found: Diagnostic?
         // A combiner does not change whether a key has any values.
         var guards: Set<SourceRange> = []
@@ -59,7 +69,8 @@ extension Lambda {
                     if case .builtin(.count, _) = argument.kind { guards.insert(argument.range) }
                 }
             }
-            guard builtin != combiner, aggregates.contains(builtin), arguments.contains(where: isValues),
+            guard builtin != combiner || builtin == .sum && arguments.contains(where: isDerived),
+                aggregates.contains(builtin), arguments.contains(where: isValues),
                 !guards.contains(expression.range)
             else { return false }
             found = Diagnostic(

@@ -138,7 +138,7 @@ package final class StageRunner {
         let rejected = self.transforms.reduce(0) { $0 + $1.kernel.rejectedCount }
         guard let scan = self.scan else { return (0, 0, rejected) }
         return (
-            scan.reader.consumedBytes, Int64(scan.rowCount),
+            scan.reader.consumedBytes, scan.reader.inputCount ?? Int64(scan.rowCount),
             scan.reader.rejectedCount + (scan.skippedCount ?? 0) + rejected
         )
     }

@@ -77,9 +77,7 @@ struct RecordOutput: Sendable {
         if let key = self.joinKey {
             try key.check.observe(value, element: key.element, isRight: key.isRight, at: self.value.range)
         }
-        if let texts = self.texts, value.has(.string) {
-            do { try texts.add(value, to: self.operation) } catch { throw EvaluationError(error, at: self.value.range) }
-        }
+        if value.has(.string) { self.texts?.add(value) }
         let isRight: Bool
         do { isRight = try self.encode(value, to: rows) } catch {
             throw EvaluationError(error, operation: self.operation, at: self.value.range)
@@ -159,17 +157,25 @@ struct RecordOutput: Sendable {
     }
 }
 
-/// A check that a `min`, `max` or `top` does not compare numbers of different lengths as strings, in any of its groups.
+/// The strings that a `min`, `max` or `top` has compared, in any of its groups.
 ///
 /// Isolation: any thread.
 final class ComparedTexts: Sendable {
     private let bits = Atomic<UInt32>(0)
 
-    func add(_ text: Value, to operation: String) throws(EvaluationError.Code) {
-        let (own, known) = (TextWidths(text.text).bits, self.bits.load(ordering: .relaxed))
-        guard own != 0, own != known || own.nonzeroBitCount > 1 else { return }
-        let earlier = self.bits.bitwiseOr(own, ordering: .relaxed).oldValue
-        if earlier != 0 { try TextWidths(bits: earlier | own).check(text, of: operation) }
+    /// Whether some string spells no number, so that the values are meant as text.
+    private let hasWords = Atomic<Bool>(false)
+
+    func add(_ text: Value) {
+        guard !self.hasWords.load(ordering: .relaxed), text.count > 0 else { return }
+        let own: UInt32 = TextWidths(text.text).bits
+        if own == 0 { self.hasWords.store(true, ordering: .relaxed) }
+        if own & ~self.bits.load(ordering: .relaxed) != 0 { self.bits.bitwiseOr(own, ordering: .relaxed) }
+    }
+
+    /// Whether all strings so far spell numbers, and of different lengths.
+    var areMisordered: Bool {
+        TextWidths(bits: self.bits.load(ordering: .relaxed)).areMixed && !self.hasWords.load(ordering: .relaxed)
     }
 }
 
@@ -260,6 +266,9 @@ enum ValueDecoding: Sendable {
             if values.count > 1, let best = values.last { try TextWidths(among: values).check(best, of: "top") }
             return try arena.collection(.list, of: values.suffix(count).reversed())
         case .quantile(let fraction):
+            if let other = values.first(where: { !$0.isNumber }) {
+                throw .typeMismatch(operation: "quantile", expected: TypeName.number, found: other.typeName)
+            }
             let rank = Int((fraction * Double(values.count)).rounded(.up))
             return values.isEmpty ? .nil : values[min(max(rank, 1), values.count) - 1]
         default: return try arena.collection(.list, of: values)

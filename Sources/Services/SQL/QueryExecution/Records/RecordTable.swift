@@ -130,6 +130,9 @@ private final class RecordTableReader: TableReader {
     private var current = 0..<0
     private(set) var consumedBytes: Int64 = 0
     private(set) var rejectedCount: Int64 = 0
+    private var recordCount: Int64 = 0
+
+    var inputCount: Int64? { self.recordCount }
 
     init(_ table: RecordTable, columns: [Int]) throws(QueryError) {
         self.table = table
@@ -165,6 +168,7 @@ private final class RecordTableReader: TableReader {
         var start = self.current.upperBound
         if start == self.batch.count {
             do { try self.fill() } catch { throw self.table.failure(error) }
+            try self.table.code.checkOrder()
             (self.batch, start) = (self.rows.take(), 0)
         }
         self.current = start..<min(start + ColumnBatch.rowLimit, self.batch.count)
@@ -175,6 +179,7 @@ private final class RecordTableReader: TableReader {
         while !self.rows.isFull {
             if self.hasRecords {
                 self.hasRecords = try self.nextRecord()
+                if self.hasRecords { self.recordCount += 1 }
                 continue
             }
             guard let (reader, split) = self.input else { return }

@@ -30,6 +30,12 @@ struct RecordCode: Sendable {
         self.policy != .fail && !code.isProgramFault && code != .cancelled
     }
 
+    /// Throws if the batches so far have numbers that would be compared as strings.
+    func checkOrder() throws(QueryError) {
+        guard let output = self.outputs.first(where: { $0.texts?.areMisordered == true }) else { return }
+        throw QueryError("mistake", TextWidths.problem(of: output.operation), in: output.value.range)
+    }
+
     /// Creates a virtual machine that appends a row to `rows` for each record that the steps emit.
     func makeMachine(_ rows: RowBuilder, failure: OutputFailure) throws(QueryError) -> RecordMachine {
         let tables: [LookupTable]
@@ -171,8 +177,10 @@ private final class RecordKernel: RowTransformKernel {
             }
             guard self.rows.isFull else { continue }
             guard !self.isCancelled() else { throw .cancelled }
+            try self.transform.code.checkOrder()
             try output(self.rows.take())
         }
+        try self.transform.code.checkOrder()
         if self.rows.count > 0 { try output(self.rows.take()) }
     }
 
