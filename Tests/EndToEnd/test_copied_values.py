@@ -91,6 +91,13 @@ class Tables(harness.WithDirectory):
         self.printed(copy('"in.jsonl"', """(distributed-path "empty" :format 'csv :header true)"""))
         self.assertEqual((self.directory / "empty/part-00000").read_text(), 'a,b\n"",\n')
 
+    def test_csv_keeps_an_infinity_and_a_value_that_is_the_name_of_its_column(self):
+        for name, text, types in [("f", "Infinity", "'float"), ("name", '"name"', "'string")]:
+            self.write("in.jsonl", f'{{"{name}": {text}}}\n')
+            self.printed(copy('"in.jsonl"', f"""(distributed-path "{name}" :format 'csv :header true)"""))
+            [line] = self.printed(copy(f""""{name}" :format 'csv :header true :types {{:{name} {types}}}""", JSON))
+            self.assertEqual(json.loads(line), {name: text.strip('"')})
+
     def test_the_fields_of_a_map_follow_the_names_of_the_header(self):
         self.write("in.jsonl", '{"cents": 5, "id": 1}\n{"id": 2, "coupon": "SAVE", "cents": 7}\n')
         sink = """(distributed-path "named" :format 'csv :overwrite true :header %s)"""

@@ -369,7 +369,9 @@ struct RecordDecoder: ~Copyable {
                 throw FatalDecodingError(reason: error.description)
             }
             if try self.nextOfMessage(in: &arena) { return true }
-            if case .csv(let dialect) = self.format, dialect.hasHeader, message.count > 0 {
+            // A further line, such as one with only separators, shows that the first is a header.
+            let isOneLine: Bool = unsafe !message.dropLast().contains(UInt8(ascii: "\n"))
+            if case .csv(let dialect) = self.format, dialect.hasHeader, message.count > 0, isOneLine {
                 throw HeaderOnlyMessageError()
             }
             return false

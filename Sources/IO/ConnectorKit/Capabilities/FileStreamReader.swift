@@ -18,7 +18,7 @@ package protocol FileStreamReader: CapableReader {
     func remove(_ splits: [Int])
 
     /// Reads only the unterminated last lines from now on, and returns whether any of them are left.
-    func finishLines() -> Bool
+    func finishLines() throws(ConnectorError) -> Bool
 }
 
 extension FileStreamReader {

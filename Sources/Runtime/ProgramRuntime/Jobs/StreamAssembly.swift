@@ -76,12 +76,26 @@ struct StreamAssembly {
         }
     }
 
+    /// Adds the format of the job to a source of followed files, which needs it to find the ends of records.
+    private static func settings(of call: ConnectorCall, in format: RecordFormat) -> ConnectorSettings {
+        let own: ConnectorSettings = call.settings(overwriting: false)
+        guard call.traits.contains(.files), own.boolean("follow") == true, own.text("format") == nil else { return own }
+        var options: [String: SettingValue] = own.options
+        if format == .json { options["format"] = .string("json") }
+        if case .csv(let dialect) = format {
+            (options["format"], options["header"]) = (.string("csv"), .boolean(dialect.hasHeader))
+            options["separator"] = dialect.separator.map { .string(String(Unicode.Scalar($0))) }
+            options["quote"] = dialect.quotes.map { .boolean($0) }
+        }
+        return ConnectorSettings(name: own.name, arguments: own.arguments, options: options)
+    }
+
     func sources(of stream: StreamDefinition, warnings: DataWarnings?) throws(EvaluationError) -> StreamSources {
         var parts: [StreamSources.Part] = []
         for (part, source) in stream.sources.enumerated() {
             do throws(ConnectorError) {
-                var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
-                    .reportingLosses(to: warnings)
+                let settings = Self.settings(of: source.call, in: stream.settings(ofPart: part).format)
+                var made = try self.connectors.makeSource(settings).reportingLosses(to: warnings)
                 made = made.capabilities.variants.streamed?() ?? made
                 made = made.capabilities.variants.pipeStream?() ?? made
                 if case .csv = stream.settings(ofPart: part).format {

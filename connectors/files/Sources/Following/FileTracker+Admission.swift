@@ -154,7 +154,7 @@ extension FileTracker {
             if isLog, self.isCopy(candidate, sample, log: log?.home, &entry, scan, disk) { return }
             let home = log?.home ?? disk.target(of: file.path)
             // A worker may be the only process that has read the earlier file.
-            if candidate.isMatched, let error = self.correctionError(for: file.path, sample, home: home) {
+            if candidate.isMatched, let error = self.correctionError(for: file, sample, home: home, disk) {
                 return self.effects.append(.fail(error))
             }
             entry.isDecided = true

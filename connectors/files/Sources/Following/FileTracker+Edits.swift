@@ -59,7 +59,12 @@ extension FileTracker {
     }
 
     /// Returns the error for a new file that would repeat records of the file which it has replaced.
-    func correctionError(for path: String, _ sample: ContentSample, home: String) -> ConnectorError? {
+    func correctionError(
+        for file: DiskFile,
+        _ sample: ContentSample,
+        home: String,
+        _ disk: some FileInspector
+    ) -> ConnectorError? {
         guard self.configuration.rotates != true else { return nil }
         let replaced = (self.generations[home] ?? []).suffix(Self.generationLimit).map { self.files[$0] }.filter {
             $0.record.inode != 0 && !$0.record.isSkipped
@@ -69,13 +74,25 @@ extension FileTracker {
         let isRepeated = replaced.contains { old in
             sample.kind == .typed || old.record.signature.isRepeated(in: sample.head)
                 || old.record.head.length == ByteDigest.headLimit && old.record.head == sample.headDigest
+                || sample.kind == .plain && Self.contains(old.record.anchor, in: file, disk)
         }
         guard isRepeated else { return nil }
         let message =
-            "cannot follow '\(path)': it was rewritten, and \(sample.kind == .typed ? "may repeat" : "repeats") records "
+            "cannot follow '\(file.path)': it was rewritten, and \(sample.kind == .typed ? "may repeat" : "repeats") records "
             + "that were already read; restore the file and append the correction, start the job again without its "
             + "output, or set :rotates true (rotates in SQL) to read the whole file again"
         return ConnectorError(.user, retry: .never, message)
+    }
+
+    /// Returns whether a file has the last lines that were read in another place, as an export of recent rows does.
+    private static func contains(_ anchor: ByteDigest?, in file: DiskFile, _ disk: some FileInspector) -> Bool {
+        guard let anchor, anchor.length == ByteDigest.anchorLimit,
+            let bytes = disk.bytes(of: file, at: 0, count: Int(min(file.stamp.size, Self.hashedBytesLimit)))
+        else { return false }
+        return bytes.indices.dropFirst(anchor.length - 1).contains { last in
+            bytes[last] == UInt8(ascii: "\n")
+                && ByteDigest(of: bytes[(last + 1 - anchor.length)...last], at: anchor.offset) == anchor
+        }
     }
 
     /// Reports a new file whose path has been read before, if the source declares that its files do not rotate.

@@ -219,11 +219,31 @@ final class FollowingReader: FileStreamReader {
             guard content.position == cursor.offset else {
                 return content.kind == .plain ? () : self.drain(index, file, hasRest: false)
             }
+            if self.splits[index].progress.position > start { try self.continueLine(&cursor, preceding, content, file) }
             self.cutter.begin(at: cursor, preceding: preceding, header: header)
             self.current = OpenSplit(index: index, file: file, content: .text(content))
         } catch {
             try self.suspend(index, file, after: error)
         }
+    }
+
+    /// Skips the newline that has been added to a last line which was read without it, and throws if the line has grown.
+    private func continueLine(
+        _ cursor: inout ReadCursor,
+        _ preceding: [UInt8],
+        _ content: ContentReader,
+        _ file: TrackedFile
+    ) throws(ConnectorError) {
+        let ends: [UInt8] = [UInt8(ascii: "\n"), UInt8(ascii: "\r"), 0]
+        guard content.kind == .plain, cursor.skip == .nothing, self.cutter.ends != .json, !self.files.allowsPartial,
+            let last = preceding.last, !ends.contains(last), let next = try content.read(count: 1).first
+        else { return }
+        try content.seek(to: cursor.offset)
+        guard !ends.contains(next) else { return cursor.skip = .restOfLine }
+        let message: String =
+            "cannot follow '\(file.record.location)': its last line was read without a newline, and has grown since; "
+            + "start the job again, or set :allow-partial true (allow_partial in SQL) to read the rest as another record"
+        throw ConnectorError(.user, retry: .never, message)
     }
 
     private func open(
@@ -396,7 +416,10 @@ final class FollowingReader: FileStreamReader {
         return place
     }
 
-    func finishLines() -> Bool {
+    func finishLines() throws(ConnectorError) -> Bool {
+        if let message = self.obstacle?.message, !self.files.allowsPartial {
+            throw ConnectorError(.user, retry: .never, "cannot drain the stream: \(message)")
+        }
         if !exchange(&self.isFinishing, with: true) {
             self.queue = self.unterminated.keys.filter { !self.splits[$0].hasMoreToRead }.sorted(by: >)
             self.current = nil

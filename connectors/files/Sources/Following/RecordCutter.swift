@@ -36,7 +36,7 @@ final class RecordCutter {
     private static let titleLines = 10
     private static let titleBytes = 60
 
-    private let ends: RecordEnds
+    let ends: RecordEnds
     private var memory: UnsafeMutableRawBufferPointer
     private var capacity = RecordCutter.blockBytes
 
@@ -212,6 +212,7 @@ final class RecordCutter {
     /// Throws if the first JSON value spans several lines, as pretty-printed JSON does.
     func checkIsLineDelimited(_ resource: String) throws(ConnectorError) {
         try self.checkStartsWithHeader(resource)
+        try self.checkLineEndings(resource)
         guard self.ends == .json, self.position <= 3,
             let start = self.firstNonWhitespace(from: self.pending.lowerBound),
             unsafe [UInt8(ascii: "["), UInt8(ascii: "{")].contains(self.memory[start]),
@@ -221,6 +222,17 @@ final class RecordCutter {
         let message =
             "cannot read '\(resource)' incrementally: its values span several lines; put each value on its own line, "
             + "for example with `jq -c .`, or with `jq -c '.[]'` if they are the elements of an array"
+        throw ConnectorError(.user, retry: .never, message)
+    }
+
+    /// Checks that the records do not end in carriage returns alone, which would make them one unterminated line.
+    private func checkLineEndings(_ resource: String) throws(ConnectorError) {
+        guard self.ends != .lines, self.position <= 3 else { return }
+        let head: [UInt8] = unsafe Array(self.memory[self.pending].prefix(Self.headBytes))
+        guard !head.contains(UInt8(ascii: "\n")), head.dropLast().contains(UInt8(ascii: "\r")) else { return }
+        let message: String =
+            "cannot read '\(resource)' incrementally: its lines end in carriage returns; convert them, for example with "
+            + "tr '\\r' '\\n', or read it as a file that is not followed"
         throw ConnectorError(.user, retry: .never, message)
     }
 
@@ -286,7 +298,7 @@ final class RecordCutter {
             } else if self.needsHeader {
                 self.header = unsafe Array(self.memory[start..<last]) + [UInt8(ascii: "\n")]
                 self.needsHeader = false
-            } else if self.ends != .json || !self.isBlank(start..<last) {
+            } else if self.ends == .json ? !self.isBlank(start..<last) : start < last || !self.hasHeader {
                 guard let value = unsafe self.value(start..<last) else {
                     self.searched = start
                     self.isFull = true

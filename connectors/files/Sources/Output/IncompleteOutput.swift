@@ -73,9 +73,20 @@ enum IncompleteOutput {
             guard let count = try? directory.partCount(inFolder: name) else { return nil }
             found += count
         }
-        guard found < expected else { return nil }
+        guard found < expected else { return self.shortfall(of: names.filter(self.isPart), in: path, summary) }
         return "'\(path)' has \(found) of the \(expected) part files that its _SUCCESS lists, so the input is "
             + "incomplete; run the job that wrote it again"
+    }
+
+    /// Returns a problem if the parts of a result without partitions are smaller than when they were written.
+    private static func shortfall(of parts: [String], in path: String, _ summary: Substring) -> String? {
+        guard parts.count == self.partCount(in: summary), let expected = self.number("bytes", in: summary) else {
+            return nil
+        }
+        let found: Int64 = parts.reduce(0) { $0 + ((try? FileStatus.ifExists(FileFinder.join(path, $1)))?.size ?? 0) }
+        guard found < expected else { return nil }
+        return "'\(path)' has \(found) of the \(expected) bytes that its _SUCCESS lists, so the input is incomplete; "
+            + "run the job that wrote it again"
     }
 
     /// Returns the first bytes of a directory's `_SUCCESS` file, or nil if the file does not exist.
@@ -91,8 +102,10 @@ enum IncompleteOutput {
         }
     }
 
-    private static func partCount(in summary: Substring) -> Int? {
-        let prefix = "\"parts\":"
+    private static func partCount(in summary: Substring) -> Int? { self.number("parts", in: summary) }
+
+    private static func number(_ name: String, in summary: Substring) -> Int? {
+        let prefix = "\"\(name)\":"
         return summary.split(separator: ",").first { $0.hasPrefix(prefix) }.flatMap { Int($0.dropFirst(prefix.count)) }
     }
 

@@ -201,8 +201,18 @@ extension CSVCellType {
         switch self {
         case .string: Value(.string, text: text)
         case .integer: style.integer(of: text) ?? style.wholeNumber(of: text)
-        case .float: style.float(of: text)
+        case .float: style.float(of: text) ?? text.infinity
         case .boolean: text.booleanWord.map { Value($0) }
         }
+    }
+}
+
+extension Bytes {
+    /// The infinity that the text spells, as Weir and most databases write it.
+    fileprivate var infinity: Value? {
+        let words: [String: Double] = [
+            "inf": .infinity, "-inf": -.infinity, "Infinity": .infinity, "-Infinity": -.infinity,
+        ]
+        return self.count <= 9 ? words[self.string].map { Value($0) } : nil
     }
 }

@@ -64,7 +64,7 @@ package struct RepeatedHeader {
         guard line.count == self.length, hasMark || !self.hasNumericName, Self.sum(of: line) == self.byteSum else {
             return .other
         }
-        if line.hasPrefix(self.bytes) { return hasMark || self.fieldCount > 1 ? .repeated : .similar }
+        if line.hasPrefix(self.bytes) { return hasMark || self.fieldCount > 1 ? .repeated : .other }
         let names = unsafe line.buffer.split(separator: syntax.separator).map { unsafe Array($0) }
         return Set(names) == Set(self.bytes.split(separator: syntax.separator).map { Array($0) }) ? .similar : .other
     }

@@ -388,7 +388,9 @@ final class MessageStreamInput: StreamInput {
 
     var warning: String? { self.reader.warning }
 
-    func finishLines() -> Bool { self.fileReader?.finishLines() ?? false }
+    func finishLines() throws(EngineError) -> Bool {
+        do { return try self.fileReader?.finishLines() ?? false } catch { throw .connector(error) }
+    }
 
     func close() { self.reader.close() }
 }

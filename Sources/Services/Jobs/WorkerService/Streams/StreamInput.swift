@@ -95,7 +95,7 @@ protocol StreamInput: AnyObject {
     /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
     /// Prepares to read only the unterminated last lines of followed files, and returns whether any are left.
-    func finishLines() -> Bool
+    func finishLines() throws(EngineError) -> Bool
 
     func close()
 }

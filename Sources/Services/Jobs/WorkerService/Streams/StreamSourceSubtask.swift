@@ -132,7 +132,7 @@ final class StreamSourceSubtask: StreamSubtask {
             // Only a source transaction must be completed first.
             if !self.isInTransaction {
                 if let step = try self.takeCheckpoint() { return step }
-                if self.stop.isAsked, !self.readsLastLines() { return try self.finish() }
+                if self.stop.isAsked, try !self.readsLastLines() { return try self.finish() }
                 guard !self.isPaused else { return .waiting }
             }
             guard let feed = self.open else { return try self.poll() }
@@ -147,9 +147,12 @@ final class StreamSourceSubtask: StreamSubtask {
     private var isInTransaction: Bool { self.feeds.contains { $0.input.isInTransaction } }
 
     /// Returns whether a drain still has to read last lines that lack a newline, as a batch job would.
-    private func readsLastLines() -> Bool {
+    private func readsLastLines() throws(EngineError) -> Bool {
         guard self.stop.fires, !self.isPaused else { return false }
-        if self.open == nil { self.hasLastLines = self.feeds.count { $0.input.finishLines() } > 0 }
+        guard self.open == nil else { return self.hasLastLines }
+        self.hasLastLines = try self.feeds.map { feed throws(EngineError) in try feed.input.finishLines() }.contains(
+            true
+        )
         return self.hasLastLines
     }
 

@@ -144,7 +144,9 @@ final class UnionStreamInput: StreamInput {
 
     var warning: String? { self.inputs.lazy.compactMap(\.warning).first }
 
-    func finishLines() -> Bool { self.inputs.count { $0.finishLines() } > 0 }
+    func finishLines() throws(EngineError) -> Bool {
+        try self.inputs.map { input throws(EngineError) in try input.finishLines() }.contains(true)
+    }
 
     func close() {
         for input in self.inputs { input.close() }
