@@ -1,4 +1,5 @@
 """A job that is run again with default settings repeats nothing."""
+import gzip
 import http.server
 import json
 import pathlib
@@ -208,21 +209,93 @@ class Files(harness.WithDirectory):
 
         self.assertEqual(printed, [["runs 1 true"], ["runs 2 false"]])
 
-    def test_an_edited_stream_does_not_repeat_its_transfer_but_changes_its_settings(self):
-        text = """(define m (distributed-map "m")) %s (update! m :paid (lambda (paid) (+ (or paid 0) %d))) (put! m :limit %d)
-                  (println (get m :paid) (get m :limit))
-                  (define-stream-processor job :source (distributed-files "in.jsonl" :follow true) :time :at
+    FOLLOWER = """(define-stream-processor job :source (distributed-files "in.jsonl" :follow true)
                     :sink (distributed-path "out" :format 'json) (filter :n))"""
-        (self.folder / "job.fl").write_text(text % ("", 100, 1))
-        first = serving.Running(harness.WEIR, self.folder, self.folder / "job.fl", "--state", "state", "--checkpoint-interval", "100ms")
+    RESUME = ("--state", "state", "--resume", "--until-idle", "100ms")
+    PAY = """(define m (distributed-map "m")) (define l (distributed-lock "l"))
+             (define (pay n) (update! m :paid (lambda (paid) (+ (or paid 0) n)))) """
+
+    def interrupt(self, text, name="job.fl"):
+        (self.folder / name).write_text(text + self.FOLLOWER)
+        first = serving.Running(harness.WEIR, self.folder, self.folder / name, "--state", "state", "--checkpoint-interval", "100ms")
         self.addCleanup(first.stop)
         serving.eventually(self.numbers, "the stream writes")
         first.process.kill()
         first.process.wait()
-        options = ("--state", "state", "--resume", "--until-idle", "100ms")
 
-        self.assertIn("no operation was repeated", self.run_once(text % ("", 200, 1), *options).stderr)
-        self.assertEqual(self.succeed(text % ('(define _unit "cent")', 100, 2), *options), ["100 2"])
+    def test_an_edit_changes_settings_but_repeats_no_payment(self):
+        self.interrupt(self.PAY + "(with-lock l (put! m :limit 1)) (pay 100) (put! m :sum 0) (update! m :sum inc) (get m :limit)")
+
+        edited = "(now) (with-lock l (put! m :limit 2)) (pay 100) (put! m :sum 0) (update! m :sum inc) (println (get m :paid) (get m :limit) (get m :sum))"
+
+        self.assertEqual(self.succeed(self.PAY + edited + self.FOLLOWER, *self.RESUME), ["100 2 1"])
+
+    def test_an_edit_of_a_payment_is_refused(self):
+        self.interrupt(self.PAY + "(pay 100)")
+
+        for edited in self.PAY + "(pay 200)", self.PAY.replace('"m"', '"other"') + "(pay 100)":
+            self.assertIn("no operation was repeated", self.run_once(edited + self.FOLLOWER, *self.RESUME).stderr)
+
+    def test_a_failed_edit_of_a_renamed_file_repeats_no_payment(self):
+        self.interrupt(self.PAY + "(pay 100)", "old.fl")
+        (self.folder / "old.fl").unlink()
+        self.assertEqual(self.run_once(self.PAY + '(pay 100) (pay 1) (throw "typo")' + self.FOLLOWER, *self.RESUME).returncode, 1)
+
+        printed = self.succeed(self.PAY + "(pay 100) (pay 1) (println (get m :paid))" + self.FOLLOWER, *self.RESUME)
+
+        self.assertEqual(printed, ["101"])
+
+    def test_a_transient_actor_receives_its_messages_again(self):
+        text = self.PAY + """(define-distributed-actor rate :state 1 (receive ((set n) (become n)) ((show to) (! to state))))
+                             (define a (spawn-actor 'rate)) (! a (set 7)) (pay (await (? a show))) (println (await (? a show)) (get m :paid))"""
+        self.interrupt(text)
+
+        self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["7 7"])
+
+    def test_a_followed_source_has_the_format_of_its_job(self):
+        (self.folder / "in.csv").write_text('n;m\n"1\n";x\n\n;\n2;y\n')
+        (self.folder / "in.jsonl").write_text('{"n": 1}\n{"n": 2}')
+        text = '(define-stream-processor job :source (distributed-files "%s" :follow true) %s (map (lambda (r) [(get r :n)])))'
+
+        for source, expected in [(("in.jsonl", ""), ["[1]", "[2]"]), (("in.csv", ':format (csv :header true :separator ";")'), ['["1\\n"]', '["2"]'])]:
+            self.assertEqual(self.succeed(text % source, "--until-idle", "100ms"), expected)
+
+    def test_a_line_that_grows_after_a_drain_stops_the_stream(self):
+        text = """(define-stream-processor job :source (distributed-files "in.txt" :format 'text :follow true) :sink (stdout))"""
+
+        def append(more):
+            with open(self.folder / "in.txt", "a") as file:
+                file.write(more)
+            return self.run_once(text, *self.RESUME, "--drain")
+
+        self.assertEqual([append(more).stdout for more in ("one", "\ntw")], ["one\n", "tw\n"])
+        self.assertIn("has grown since", append("o\n").stderr)
+
+    def test_a_drain_fails_at_input_that_it_cannot_read(self):
+        text = '(define-stream-processor job :source (distributed-files "%s" :format (csv :header true) :follow true) (filter :n))'
+        (self.folder / "cut.csv.gz").write_bytes(gzip.compress("\n".join(["n", *map(str, range(20_000))]).encode())[:-1000])
+        (self.folder / "returns.csv").write_bytes(b"n\r1\r2\r")
+
+        for name, message in ("cut.csv.gz", "cannot drain"), ("returns.csv", "carriage returns"):
+            self.assertIn(message, " ".join(self.run_once(text % name, "--until-idle", "100ms", "--drain").stderr.split()))
+
+    def test_an_export_that_overlaps_the_last_one_stops_the_stream(self):
+        def export(first):
+            (self.folder / "new").write_text("".join(f'{{"n": {n}}}\n' for n in range(first, first + 1000)))
+            (self.folder / "new").rename(self.folder / "in.jsonl")
+            return self.run_once(self.FOLLOWER, *self.RESUME)
+
+        self.assertEqual(export(1).returncode, 0)
+        self.assertIn("repeats records", " ".join(export(101).stderr.split()))
+
+    def test_a_result_with_an_emptied_part_is_refused(self):
+        self.succeed("""(define-dataflow a (source s (distributed-files "in.jsonl")) (sink s (distributed-path "out" :format 'json)))""")
+        for part in self.folder.glob("out/part-*"):
+            part.write_text("")
+
+        done = self.run_once("""(define-dataflow b (source s (distributed-files "out" :format 'json)) (sink s (stdout)))""")
+
+        self.assertIn("bytes that its _SUCCESS lists", " ".join(done.stderr.split()))
 
     def test_a_drain_reads_a_last_line_without_a_newline(self):
         (self.folder / "in.csv").write_text("n\n1\n2")
@@ -315,6 +388,7 @@ class WithoutMarkers(harness.WithCluster):
         self.submit("pay.fl", text % "(pay 100)")
         serving.eventually(lambda: paid() == 100, "the payment is made")
 
+        failed = self.weir("submit", self.write("pay.fl", text % '(pay 100) (pay 1) (throw "typo")'), "--replace", check=False)
         self.weir("submit", self.write("pay.fl", text % "\n(pay 100) (pay 1)"), "--replace")
 
-        self.assertEqual(paid(), 101)
+        self.assertEqual((failed.returncode, paid()), (1, 101))

@@ -118,7 +118,7 @@ struct NodeProgramRunner: ProgramRunner {
             replace: attempt.submission.replacesRunning ? replace : nil
         )
         actors.inheritedJournal = attempt.submission.inheritedJournal
-        actors.editedJournal = attempt.submission.editedJournal
+        actors.editedJournals = attempt.submission.editedJournals
         actors.savedCalls = (attempt.submission.savedCallText ?? "").split(separator: " ").compactMap {
             Data(base64Encoded: String($0)).map { [UInt8]($0) }
         }

@@ -60,7 +60,7 @@ package final class LocalProgram: RunnableProgram {
         let failed = self.context.waitForAll()
         let hasStreamFailed = failed?.state == .failed && failed?.stream != nil
         self.context.actors.finish(self.context, hasFailed: hasFailed || hasStreamFailed)
-        // A replay would only repeat a failure of the top-level code, but a failed stream can resume.
+        // A program with streams remains unfinished after a failure, because it resumes.
         hasEnded = !self.context.wasCancelled && !hasStreamFailed && !self.context.hasCallsToReplay.withLock { $0 }
         // A stream that took a final checkpoint when it was stopped has lost nothing, so it is treated as finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }

@@ -103,9 +103,10 @@ struct ProgramEvaluation: ~Copyable {
             if !self.context.wasCancelled { throw .failed(error.code.message) }
         }
         if let deviation = self.machine.host.journal.deviation { throw self.problem(deviation) }
-        // An edited program may make fewer calls than were recorded.
-        self.context.hasCallsToReplay.withLock { $0 = false }
-        try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
+        try self.usingData { host throws(EvaluationError.Code) in
+            try host.context.flushData()
+            try host.journal.finish()
+        }
     }
 
     /// Returns the value of a global in the form in which a prompt keeps it for later entries.

@@ -46,8 +46,12 @@ struct StateChoice {
             if isPersistent || hasUnplanned || streams.values.contains(where: \.needsState) {
                 try self.useStandard(location, streams, &options)
             }
-            // The producers and consumers of a queue are different programs.
-            if isPersistent { options.dataDirectory = StateLocation.standardRoot + "/data" }
+        }
+        // The producers and consumers of a queue are different programs.
+        if program.asksForPersistence,
+            ((options.streaming.stateDirectory ?? "") + "/").hasPrefix(StateLocation.standardRoot + "/")
+        {
+            options.dataDirectory = StateLocation.standardRoot + "/data"
         }
         if options.streaming.stateDirectory == nil, !self.isDeclined, program.onlyRunsJobsWithMap {
             try Self.refuseLostMap(definitions())

@@ -29,7 +29,7 @@ extension JobRoutes {
         } else if !RunOptions.allowsDuplicates(
             program.parameters.first { $0.name == RunOptions.duplicatesParameter }?.value
         ) {
-            candidate.program.editedJournal = old.journal
+            candidate.program.editedJournals = jobs.editedJournals(after: old)
         }
     }
 }

@@ -28,6 +28,9 @@ struct ActorBuiltins {
     private(set) var definedInvariants: [DefinedActor] = []
     var requests = PendingActorRequests()
 
+    /// The journaled requests to transient actors whose replies have not been taken.
+    private var transientRequests: Set<Int64> = []
+
     /// The interfaces to the actors in this process.
     ///
     /// Only the last interface covers all actor types. The earlier ones are retained because program values still point
@@ -111,6 +114,18 @@ struct ActorBuiltins {
     }
 
     // MARK: Actors
+
+    /// Returns whether a call creates one of the program's transient actors, or sends a message to one.
+    func isTransient(_ builtin: Builtin, _ arguments: [Value]) -> Bool {
+        guard builtin == .spawnActor || builtin == .send || builtin == .ask else { return false }
+        let names: [String] = self.context.actors.types.filter { !$0.isDurable }.map(\.name)
+        guard builtin != .spawnActor else { return arguments[0].isText && names.contains(arguments[0].text.string) }
+        var buffer = ByteBuffer(capacity: 128)
+        guard !names.isEmpty, (try? ValueCodec.encode(arguments[0], into: &buffer)) != nil,
+            let address = ActorAddress(encoding: buffer.bytes.array)
+        else { return false }
+        return address.program == self.context.actors.program && names.contains(address.type)
+    }
 
     private mutating func spawn(
         _ arguments: [Value],
@@ -258,7 +273,9 @@ struct ActorBuiltins {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        let value = try self.journal.performOnce(arguments, at: range, in: &arena) { arena throws(EvaluationError) in
+        let isTransient: Bool = self.journal.isOn && self.isTransient(.ask, arguments)
+        let value = try self.journal.performOnce(.ask, arguments, isTransient: isTransient, at: range, in: &arena) {
+            arena throws(EvaluationError) in
             let request = self.requests.makeNext(self.context.options.entropy)
             let message = try ActorMessage(
                 asking: arguments[0],
@@ -272,7 +289,10 @@ struct ActorBuiltins {
             try self.send(message, asking: (request, value), at: range)
             return value
         }
-        if let request = ActorRequest(value) { self.requests.open(request) }
+        if let request = ActorRequest(value) {
+            self.requests.open(request)
+            if isTransient { self.transientRequests.insert(request.number) }
+        }
         return value
     }
 
@@ -294,7 +314,8 @@ struct ActorBuiltins {
         to request: ActorRequest,
         at range: SourceRange
     ) throws(EvaluationError) -> CallNote.Outcome {
-        let call = self.journal.isOn ? self.journal.fingerprint([Value(request.number)], at: range) : nil
+        let isTransient: Bool = self.transientRequests.remove(request.number) != nil
+        let call = self.journal.fingerprint(of: .await, [Value(request.number)], isTransient: isTransient, at: range)
         if let call, let known = try self.journal.recall(call, at: range) {
             self.requests.close(request, with: known)
             return known

@@ -22,8 +22,8 @@ package struct ClusterActors: Sendable {
     /// The earlier job whose journal this job continues.
     package var inheritedJournal: UInt64?
 
-    /// The journal of the earlier version of an edited program.
-    package var editedJournal: UInt64?
+    /// The journals of the earlier versions of an edited program, newest first.
+    package var editedJournals: [UInt64] = []
 
     /// The records of the job's journal in the backup from which it was restored.
     package var savedCalls: [[UInt8]] = []

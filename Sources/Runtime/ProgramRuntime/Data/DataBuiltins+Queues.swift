@@ -179,9 +179,9 @@ extension DataBuiltins {
     ) throws(EvaluationError) -> Value {
         let isTaking = arguments.count == 1
         // The transaction that acquired the lock also wrote the journal entry, so their versions are equal.
-        let token = self.journal.isReplaying ? self.journal.left.first?.version : nil
+        let token = self.journal.nextVersion
         if token != nil, !isTaking { self.locks.removeAll { $0.name == lock.name } }
-        _ = try self.journal.performOnce(arguments, at: range, in: &arena) { _ throws(EvaluationError) in
+        _ = try self.journal.performOnce(.withLock, arguments, at: range, in: &arena) { _ throws(EvaluationError) in
             if isTaking { try self.takeLock(lock, at: range) } else { try self.releaseLock(lock, at: range) }
             return .nil
         }

@@ -14,9 +14,17 @@ internal import Platform
 /// Isolation: the thread of the program.
 final class CallJournal {
     private let context: ProgramContext
+    private let handles: ProgramHandles
 
     /// The entries of earlier runs that this run has not replayed yet.
-    private(set) var left: ArraySlice<ProgramJournal.Note> = []
+    private var left: ArraySlice<ProgramJournal.Note> = []
+    private var earlier: EarlierCalls = EarlierCalls()
+
+    /// The local journals of ``earlier``, which are removed when the last form has been evaluated.
+    private var superseded: [UInt64] = []
+
+    /// Whether transient actors can have outlasted the earlier runs, which holds only within one job of a cluster.
+    private(set) var recordsTransientCalls: Bool = false
 
     /// Whether calls are journaled.
     ///
@@ -24,7 +32,7 @@ final class CallJournal {
     var isOn = false
 
     /// The fingerprint of the call in progress, or nil once its journal entry has been submitted.
-    var call: CallNote.Fingerprint?
+    var call: CallFingerprint?
 
     /// The error that ends this run after it has diverged from the journal.
     private(set) var deviation: EvaluationError?
@@ -34,34 +42,27 @@ final class CallJournal {
     private var transactionNotes: [[UInt8]]?
     private var transactionNoteBytes = 0
 
-    init(context: ProgramContext) { self.context = context }
+    init(context: ProgramContext, handles: ProgramHandles) { (self.context, self.handles) = (context, handles) }
 
-    var isReplaying: Bool { self.isOn && !self.left.isEmpty }
+    var isReplaying: Bool { self.isOn && (!self.left.isEmpty || self.earlier.hasEffects) }
+
+    /// The version of the transaction that recorded the next entry of this journal.
+    var nextVersion: UInt64? { self.isOn ? self.left.first?.version : nil }
 
     private static var pauseMilliseconds: Int64 { 250 }
 
     /// Takes over the journal from earlier runs, if the program has one.
     func takeOver() throws(EvaluationError.Code) {
-        if let local = self.context.data.localJournal {
-            let writer: JournalWriter = try self.context.openData()
-            self.context.hasCallsToReplay.withLock { $0 = true }
-            let edited: [UInt64] = try local.begin(in: writer.log)
-            (self.left, self.isOn) = (try writer.takeOver(by: self.context.calls(writer))[...], true)
-            for other in edited {
-                try self.adopt(CallNote.binding(try writer.notes(of: other, by: self.context.calls(writer))), writer)
-                try LocalJournal.remove(other, from: writer.log)
-            }
-            self.context.hasCallsToReplay.withLock { $0 = self.isReplaying }
-            if self.isReplaying { self.context.observer.log(.info, "continuing the unfinished run of this program") }
-        }
+        if let local = self.context.data.localJournal { try self.takeOver(local) }
         guard self.context.isJournaled, case .cluster(let cluster) = self.context.options.actors else { return }
         let writer = try self.context.openData()
-        self.left = try writer.takeOver(by: self.context.calls(writer))[...]
-        self.isOn = true
-        try self.adopt(cluster.savedCalls, writer)
-        if let other = cluster.editedJournal {
-            try self.adopt(CallNote.binding(try writer.notes(of: other, by: self.context.calls(writer))), writer)
-        }
+        let isNew: Bool =
+            cluster.inheritedJournal == nil && cluster.editedJournals.isEmpty && cluster.savedCalls.isEmpty
+        self.recordsTransientCalls = isNew
+        self.start(with: try writer.takeOver(by: self.context.calls(writer)))
+        let saved: [ProgramJournal.Note] = cluster.savedCalls.map { ProgramJournal.Note(content: $0, version: 0) }
+        let edited: [[ProgramJournal.Note]] = try self.journals(cluster.editedJournals, writer)
+        self.earlier = EarlierCalls(edited + [saved], isUnchanged: edited.isEmpty)
         // If this run was suspended while another run ended the job, the journal is gone and this run will soon be
         // cancelled.
         while !cluster.isOpen(cluster.job) {
@@ -70,17 +71,60 @@ final class CallJournal {
         }
     }
 
-    /// Copies the records of another journal to the start of this one, as far as an earlier run has not done so.
-    private func adopt(_ notes: [[UInt8]], _ writer: JournalWriter) throws(EvaluationError.Code) {
-        guard notes.count > self.left.count else { return }
-        let calls: DataCalls = self.context.calls(writer)
-        for note in notes.dropFirst(self.left.count) { try writer.post([], noting: [note], isUrgent: false, by: calls) }
-        try writer.flush(by: calls)
-        self.left = try writer.takeOver(by: calls)[...]
+    private func takeOver(_ local: LocalJournal) throws(EvaluationError.Code) {
+        let writer: JournalWriter = try self.context.openData()
+        self.context.hasCallsToReplay.withLock { $0 = true }
+        self.superseded = try local.begin(in: writer.log)
+        let notes: [ProgramJournal.Note] = try writer.takeOver(by: self.context.calls(writer))
+        // The calls with which a run has failed are made again, because their cause may have been removed.
+        let count: Int = CallNote.settledCount(of: notes.compactMap { try? CallNote($0.content) })
+        writer.keepNotes(count)
+        self.start(with: Array(notes.prefix(count)))
+        let edited: [[ProgramJournal.Note]] = try self.journals(self.superseded, writer)
+        self.earlier = EarlierCalls(edited.sorted { $0.last?.version ?? 0 > $1.last?.version ?? 0 })
+        self.context.hasCallsToReplay.withLock { $0 = self.isReplaying || self.context.program.definesStream }
+        if count > 0 || edited.contains(where: { !$0.isEmpty }) {
+            self.context.observer.log(.info, "continuing the unfinished run of this program")
+        }
     }
 
-    func fingerprint(_ arguments: [Value], at range: SourceRange) -> CallNote.Fingerprint {
-        CallNote.Fingerprint(arguments, at: range, in: self.context.source)
+    private func start(with notes: [ProgramJournal.Note]) {
+        let isKept = { (note: ProgramJournal.Note) in (try? CallNote(note.content))?.call.content?.kind != .transient }
+        (self.left, self.isOn) = ((self.recordsTransientCalls ? notes : notes.filter(isKept))[...], true)
+    }
+
+    private func journals(
+        _ jobs: [UInt64],
+        _ writer: JournalWriter
+    ) throws(EvaluationError.Code) -> [[ProgramJournal.Note]] {
+        try jobs.map { job throws(EvaluationError.Code) in try writer.notes(of: job, by: self.context.calls(writer)) }
+    }
+
+    /// Forgets the calls of earlier runs that this one has not made, once its own records are stored.
+    func finish() throws(EvaluationError.Code) {
+        self.context.hasCallsToReplay.withLock { $0 = false }
+        for job in self.superseded { try LocalJournal.remove(job, from: try self.context.openData().log) }
+    }
+
+    /// Returns the fingerprint of a call, or nil if it is not journaled.
+    func fingerprint(
+        of builtin: Builtin,
+        _ arguments: [Value],
+        isTransient: Bool = false,
+        at range: SourceRange
+    ) -> CallFingerprint? {
+        guard self.isOn else { return nil }
+        let kind: CallFingerprint.Kind =
+            isTransient ? .transient : self.transactionNotes != nil ? .inTransaction : CallFingerprint.Kind(builtin)
+        let data: DataReference? = arguments.first.flatMap(self.handles.dataReference)
+        let call = CallFingerprint(builtin, arguments, on: data, as: kind, at: range)
+        // The journals of 0.6.0 do not mark the calls to transient actors, and have no proposals.
+        let isSkipped: Bool = isTransient && !self.recordsTransientCalls
+        guard isSkipped || builtin == .raftPropose else { return call }
+        let next: CallFingerprint? = self.left.first.flatMap { try? CallNote($0.content) }?.call
+        guard isSkipped else { return next?.matches(call) == false ? nil : call }
+        if next?.matches(call) == true { self.left.removeFirst() }
+        return nil
     }
 
     /// Performs a call that must not be repeated after a restart.
@@ -88,15 +132,16 @@ final class CallJournal {
     /// If the call changes the store, `body` includes ``notes(for:)`` in the same transaction. Any other outcome is
     /// journaled by this function.
     func performOnce(
+        _ builtin: Builtin,
         _ arguments: [Value],
-        isRepeatable: Bool = false,
+        isTransient: Bool = false,
         at range: SourceRange,
         in arena: inout Arena,
         _ body: (inout Arena) throws(EvaluationError) -> Value
     ) throws(EvaluationError) -> Value {
-        guard self.isOn else { return try body(&arena) }
-        var call: CallNote.Fingerprint = self.fingerprint(arguments, at: range)
-        call.isRepeatable = isRepeatable
+        guard let call = self.fingerprint(of: builtin, arguments, isTransient: isTransient, at: range) else {
+            return try body(&arena)
+        }
         if let outcome = try self.recall(call, at: range) {
             return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
                 try outcome.value(arguments, in: &arena)
@@ -114,22 +159,22 @@ final class CallJournal {
         }
     }
 
-    /// Returns whether the next entry to replay belongs to another call.
-    func skips(_ arguments: [Value], at range: SourceRange) -> Bool {
-        guard self.isOn, let next = self.left.first else { return false }
-        return (try? CallNote(next.content))?.call.matches(self.fingerprint(arguments, at: range)) != true
-    }
-
     /// Returns the result that an earlier run recorded for the given call, or nil if no earlier run reached it.
-    func recall(
-        _ call: CallNote.Fingerprint,
-        at range: SourceRange
-    ) throws(EvaluationError) -> CallNote.Outcome? {
+    func recall(_ call: CallFingerprint, at range: SourceRange) throws(EvaluationError) -> CallNote.Outcome? {
         if let deviation = self.deviation { throw deviation }
-        guard let next = self.left.popFirst() else { return nil }
-        if let note = try? CallNote(next.content), note.call.matches(call) {
-            if self.left.isEmpty { self.context.hasCallsToReplay.withLock { $0 = false } }
+        // This journal may start with copies of the earlier calls, which must not be replayed twice.
+        switch (self.earlier.take(call), self.left.popFirst()) {
+        case (_, let next?):
+            guard let note = try? CallNote(next.content), note.call.matches(call) else { break }
+            if self.left.isEmpty, !self.context.program.definesStream {
+                self.context.hasCallsToReplay.withLock { $0 = false }
+            }
             return note.outcome
+        case (.replay(let outcome), nil):
+            try self.post([CallNote(call, outcome).encoded], isUrgent: true, at: range)
+            return outcome
+        case (.perform, nil): return nil
+        case (.deviate, nil): break
         }
         let message =
             "cannot resume the program: its behaviour differs from the earlier run; no operation was repeated; keep "
@@ -162,10 +207,14 @@ final class CallJournal {
             self.transactionNoteBytes += note.count
             return
         }
+        try self.post(earlier + [note], isUrgent: false, at: range)
+    }
+
+    private func post(_ notes: [[UInt8]], isUrgent: Bool, at range: SourceRange) throws(EvaluationError) {
         let context = self.context
         try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
             let writer = try context.openData()
-            try writer.post([], noting: earlier + [note], isUrgent: false, by: context.calls(writer))
+            try writer.post([], noting: notes, isUrgent: isUrgent, by: context.calls(writer))
         }
     }
 

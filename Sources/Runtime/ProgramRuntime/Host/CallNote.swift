@@ -1,4 +1,3 @@
-internal import DataCore
 internal import Engine
 internal import FluentSyntax
 internal import WireFormat
@@ -26,50 +25,16 @@ struct CallNote {
         }
     }
 
-    /// A hash of a call, used during replay to detect that a run has diverged from the previous run.
-    struct Fingerprint {
-        /// The hash of the call's position and arguments.
-        fileprivate var hash: UInt32
-
-        /// The hash of the call's text and arguments, which survives other edits; the records of 0.6.0 lack it.
-        fileprivate var textHash: UInt32?
-
-        /// Whether the call only reads or assigns a value, so that an edited program may make it again.
-        var isRepeatable: Bool = false
-
-        /// Computes the FNV-1a hashes of a call and its serialisable arguments.
-        init(_ arguments: [Value], at range: SourceRange, in source: SourceFile) {
-            var buffer = ByteBuffer(capacity: 128)
-            for argument in arguments { try? ValueCodec.encode(argument, into: &buffer) }
-            let bytes: [UInt8] = buffer.bytes.array
-            let mix = { (hash: UInt32, byte: UInt8) -> UInt32 in (hash ^ UInt32(byte)) &* 16_777_619 }
-            let seed = 2_166_136_261 ^ UInt32(truncatingIfNeeded: range.start)
-            self.hash = bytes.reduce(seed &* 16_777_619, mix)
-            let text = source.bytes.prefix(range.end).dropFirst(range.start).lazy.filter { $0 > UInt8(ascii: " ") }
-            self.textHash = bytes.reduce(text.reduce(2_166_136_261, mix), mix)
-        }
-
-        fileprivate init(hash: UInt32, textHash: UInt32?) { (self.hash, self.textHash) = (hash, textHash) }
-
-        /// The fingerprint that marks the end of a transaction.
-        static let end = Fingerprint(hash: 0, textHash: 0)
-
-        /// Returns whether this recorded call is the given one.
-        func matches(_ call: Fingerprint) -> Bool {
-            self.textHash == nil ? self.hash == call.hash : self.textHash == call.textHash
-        }
-    }
-
     private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure, unavailable, call }
 
-    private(set) var call: Fingerprint
+    private(set) var call: CallFingerprint
     let outcome: Outcome
 
-    init(_ call: Fingerprint, _ outcome: Outcome) { (self.call, self.outcome) = (call, outcome) }
+    init(_ call: CallFingerprint, _ outcome: Outcome) { (self.call, self.outcome) = (call, outcome) }
 
     var encoded: [UInt8] {
         var writer = MessageWriter()
-        writer.write(self.call.hash)
+        writer.write(self.call.position)
         let (tag, texts): (Tag, [String]) =
             switch self.outcome {
             case .value: (.value, [])
@@ -85,14 +50,13 @@ struct CallNote {
         writer.write(tag.rawValue)
         for text in texts { writer.write(text) }
         if case .value(let bytes) = self.outcome { writer.write(bytes) }
-        writer.write(self.call.textHash ?? 0)
-        writer.write(self.call.isRepeatable)
+        self.call.content?.write(to: &writer)
         return writer.bytes
     }
 
     init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(bytes)
-        self.call = Fingerprint(hash: try reader.read(), textHash: nil)
+        self.call = CallFingerprint(position: try reader.read(), content: nil)
         switch Tag(rawValue: try reader.read()) {
         case .value: self.outcome = .value(try reader.readBytes())
         case .lastArgument: self.outcome = .lastArgument
@@ -114,20 +78,14 @@ struct CallNote {
         case .unavailable: self.outcome = .failure(.unavailable(try reader.readText()))
         case nil: throw .invalid("a journal entry", offset: 4)
         }
-        self.call.textHash = try? reader.read(UInt32.self)
-        self.call.isRepeatable = (try? reader.readFlag()) ?? true
+        self.call.content = try? CallFingerprint.Content(from: &reader)
     }
 
-    /// Returns the records that an edited program must replay, which end with the last call that is not repeatable.
-    static func binding(_ notes: [ProgramJournal.Note]) -> [[UInt8]] {
-        let last: Int? = notes.lastIndex { (try? CallNote($0.content))?.call.isRepeatable == false }
-        return notes.prefix(last.map { $0 + 1 } ?? 0).map(\.content)
-    }
-}
-
-extension Builtin {
-    /// Whether a second call has no further effect.
-    var isRepeatable: Bool {
-        !self.effects.contains(.writes) || [.putEntry, .removeEntry, .addMember, .httpGet].contains(self)
+    /// Returns the number of records before the last calls that have failed, or that belong to an open transaction.
+    static func settledCount(of notes: [CallNote]) -> Int {
+        let last: Int? = notes.lastIndex { note in
+            if case .failure = note.outcome { false } else { note.call.content?.kind != .inTransaction }
+        }
+        return last.map { $0 + 1 } ?? 0
     }
 }

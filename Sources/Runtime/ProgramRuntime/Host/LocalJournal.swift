@@ -8,10 +8,15 @@ internal import Storage
 
 /// The journal in which a run of `weir run` records its top-level calls until it has ended normally.
 ///
-/// Several programs can share a store, so the upper half of a journal's number is the hash of the file's name. The lower
-/// half is that of the text and the parameters, so that a run notices an edit.
+/// Several programs can share a store, so a journal's number consists of the hashes of the file's name, of the streams,
+/// and of the text and the parameters. A run that has the same file or the same streams is another version of the program.
 struct LocalJournal: Sendable {
     private static let timeoutMilliseconds: Int64 = 10_000
+
+    private static let hashBits: UInt64 = 21
+
+    /// The largest prime of that many bits, so that a remainder depends on all bits of a hash.
+    private static let hashModulus: UInt64 = 2_097_143
 
     private let number: UInt64
 
@@ -24,9 +29,16 @@ struct LocalJournal: Sendable {
         guard let origin = options.streaming.origin, options.streaming.stateDirectory != nil, program.hasStoredValues,
             !program.joinsCluster
         else { return nil }
-        let name: UInt64 = CheckpointManifest.hash((origin.program.split(separator: "/").last ?? "").utf8)
-        let content: UInt64 = CheckpointManifest.hash(program.source.bytes + origin.parameters.utf8)
-        (self.number, self.startsOver) = (name << 32 | content >> 32, options.streaming.allowsDuplicates)
+        // In a shared store, streams of the same name differ in their state directories.
+        let directory: String? = options.dataDirectory == nil ? nil : options.streaming.stateDirectory
+        let streams: String = program.streamNames.joined(separator: " ") + (directory.map(StreamCalls.canonical) ?? "")
+        let hashes: [UInt64] = [
+            CheckpointManifest.hash((origin.program.split(separator: "/").last ?? "").utf8),
+            CheckpointManifest.hash(streams.utf8),
+            CheckpointManifest.hash(program.source.bytes + origin.parameters.utf8),
+        ]
+        self.number = hashes.reduce(0) { $0 << Self.hashBits | $1 % Self.hashModulus }
+        self.startsOver = options.streaming.allowsDuplicates
         self.definesStream = program.definesStream
     }
 
@@ -38,8 +50,11 @@ struct LocalJournal: Sendable {
     /// Without a stream to resume, an edited program is a new one.
     func begin(in log: any DataLog) throws(EvaluationError.Code) -> [UInt64] {
         let stored: [UInt64] = log.inspect { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
-        let others: [UInt64] = stored.sorted().filter {
-            $0 >> 32 == self.number >> 32 && ($0 != self.number || self.startsOver)
+        let others: [UInt64] = stored.sorted().filter { other in
+            let (file, streams) = ((other ^ self.number) >> Self.hashBits).quotientAndRemainder(
+                dividingBy: 1 << Self.hashBits
+            )
+            return (file == 0 || streams == 0 && self.definesStream) && (other != self.number || self.startsOver)
         }
         if self.definesStream, !self.startsOver { return others }
         for other in others { try Self.remove(other, from: log) }

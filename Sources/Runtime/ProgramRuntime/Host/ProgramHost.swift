@@ -29,7 +29,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         self.context = context
         self.handles = handles
         self.isPlanning = isPlanning
-        self.journal = CallJournal(context: context)
+        self.journal = CallJournal(context: context, handles: handles)
         self.console = ConsoleBuiltins(context: context)
         self.jobs = JobBuiltins(context: context, handles: self.handles)
         self.cluster = ClusterBuiltins(context: context, handles: self.handles)
@@ -53,13 +53,11 @@ struct ProgramHost: ~Copyable, MachineHost {
         let arguments = unsafe Array(arguments)
         if self.isPlanning, builtin.handler == .output { return .nil }
         try self.checkMayPerform(builtin, at: range)
-        // The journals of 0.6.0 and earlier have no proposals.
-        let isUnrecorded: Bool = builtin == .raftPropose && self.journal.skips(arguments, at: range)
-        guard builtin.journaling == .host, !isUnrecorded else {
+        guard builtin.journaling == .host, self.journal.isOn else {
             return try self.dispatch(builtin, arguments, at: range, in: &arena)
         }
-        let journal = self.journal
-        return try journal.performOnce(arguments, isRepeatable: builtin.isRepeatable, at: range, in: &arena) {
+        let (journal, isTransient) = (self.journal, self.actors.isTransient(builtin, arguments))
+        return try journal.performOnce(builtin, arguments, isTransient: isTransient, at: range, in: &arena) {
             arena throws(EvaluationError) in
             try self.dispatch(builtin, arguments, at: range, in: &arena)
         }

@@ -18,6 +18,8 @@ package struct ProgramJournal: Sendable {
 
         /// The version of the transaction that wrote the entry.
         package let version: UInt64
+
+        package init(content: [UInt8], version: UInt64) { (self.content, self.version) = (content, version) }
     }
 
     /// The reason why a run cannot continue.
@@ -131,6 +133,9 @@ package struct ProgramJournal: Sendable {
         )
         return work
     }
+
+    /// Lets the next entries replace all but the first `count`.
+    package mutating func keepNotes(_ count: Int) { self.head.noteCount = min(self.head.noteCount, UInt64(count)) }
 
     package mutating func committed(as version: UInt64) { (self.head, self.version) = (self.proposed, version) }
 

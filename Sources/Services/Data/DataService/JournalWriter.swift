@@ -97,6 +97,9 @@ package final class JournalWriter: Sendable {
         return try Self.notes(at: journal.key, by: calls)
     }
 
+    /// Lets the next entries replace all but the first `count`.
+    package func keepNotes(_ count: Int) { self.state.withLock { $0.journal?.keepNotes(count) } }
+
     /// Reads the entries of another job's journal, which that job can still continue.
     package func notes(of job: UInt64, by calls: DataCalls) throws(EvaluationError.Code) -> [ProgramJournal.Note] {
         var journal = ProgramJournal(job: job, epoch: .max)

@@ -14,6 +14,15 @@ extension [JobCatalog.Job] {
         }
     }
 
+    /// The maximum number of failed replacements whose calls a further one does not repeat.
+    private static var attemptLimit: Int { 8 }
+
+    /// Returns the journals that an edited program replays if it continues `old`, newest first.
+    package func editedJournals(after old: JobCatalog.Job) -> [UInt64] {
+        let attempts: [JobCatalog.Job] = self.filter { $0.program.predecessor == old.id && $0.journal != old.journal }
+        return attempts.suffix(Self.attemptLimit).reversed().map(\.journal) + [old.journal]
+    }
+
     /// The journals that a running job uses, or that a job may still use if it continues stopped streams.
     package var neededJournals: Set<UInt64> {
         let continued = Set<UInt64>(self.filter { !$0.checkpoints.isEmpty }.map(\.program.predecessor))
@@ -22,7 +31,7 @@ extension [JobCatalog.Job] {
             return job.state != .finished && job.program.routes != nil && !continued.contains(job.id)
         }
         // A job also keeps the positions of its watches in its own journal.
-        return Set(needing.flatMap { [$0.journal, $0.id, $0.program.editedJournal ?? $0.id] })
+        return Set(needing.flatMap { [$0.journal, $0.id] + $0.program.editedJournals })
     }
 }
 

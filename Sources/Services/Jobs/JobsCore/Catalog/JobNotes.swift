@@ -10,7 +10,7 @@ package import CoreTypes
 struct JobNotes: Hashable, Sendable {
     enum Name: String, CaseIterable {
         case calls = "weir.calls"
-        case editedJournal = "weir.edited-journal"
+        case editedJournals = "weir.edited-journals"
         case fromStart = "weir.from-start"
         case journal = "weir.journal"
         case keepState = "weir.keep-state"
@@ -156,10 +156,12 @@ extension JobSubmission {
         set { self.note(newValue.map { String($0) }, as: .journal) }
     }
 
-    /// The journal of the job that this one continues with an edited program.
-    package var editedJournal: UInt64? {
-        get { self.notes[.editedJournal].flatMap { UInt64($0) } }
-        set { self.note(newValue.map { String($0) }, as: .editedJournal) }
+    /// The journals of the jobs that this one continues with an edited program, newest first.
+    package var editedJournals: [UInt64] {
+        get { self.notes[.editedJournals]?.split(separator: " ").compactMap { UInt64($0) } ?? [] }
+        set {
+            self.note(newValue.isEmpty ? nil : newValue.map { String($0) }.joined(separator: " "), as: .editedJournals)
+        }
     }
 
     /// The records of the job's journal in a backup, in base64 and separated by spaces.
