@@ -242,11 +242,9 @@ struct CSVRun: ~Copyable {
     }
 
     private mutating func projected() throws(CSVError) -> [String?] {
-        var texts: [String?] = []
-        for number in 0..<3 {
-            let value = try self.reader.value(ofColumn: number, in: &self.arena)
-            texts.append(JSONFieldExtractor.isAbsent(value) ? nil : Self.text(value))
-        }
+        var values = [Value](repeating: .nil, count: 3)
+        try unsafe self.reader.readColumns(3, into: &values, in: &self.arena)
+        let texts: [String?] = values.map { JSONFieldExtractor.isAbsent($0) ? nil : Self.text($0) }
         return texts
     }
 

@@ -310,9 +310,7 @@ struct RecordDecoder: ~Copyable {
             self.record = try self.csv.isProjected ? .nil : self.csv.value(in: &arena)
             return true
         }
-        for index in 0..<self.fieldCount {
-            unsafe self.fieldValues[index] = try self.csv.value(ofColumn: index, in: &arena)
-        }
+        try unsafe self.csv.readColumns(self.fieldCount, into: self.fieldValues, in: &arena)
         self.fillAbsentFields()
         return true
     }

@@ -83,7 +83,7 @@ package struct CSVReader: ~Copyable {
         self.carry = carry
     }
 
-    /// Whether only selected columns are read, with ``value(ofColumn:in:)``, instead of whole records.
+    /// Whether only selected columns are read, with ``readColumns(_:into:in:)``, instead of whole records.
     package var isProjected: Bool { self.columns != nil }
 
     /// Starts reading a new resource.
@@ -324,10 +324,18 @@ package struct CSVReader: ~Copyable {
         try self.table.value(of: self.found, self.fields, in: &arena)
     }
 
-    /// Returns the value of a selected column, or ``JSONFieldExtractor/absent`` if the resource or the record lacks it.
-    @inline(__always)
-    package func value(ofColumn number: Int, in arena: inout Arena) throws(CSVError) -> Value {
-        try self.table.value(ofColumn: number, of: self.found, self.fields, in: &arena)
+    /// Stores the values of `count` selected columns, with ``JSONFieldExtractor/absent`` for those that the record lacks.
+    ///
+    /// It is mutating, because the caller would otherwise copy the reader.
+    mutating func readColumns(
+        _ count: Int,
+        into values: UnsafeMutablePointer<Value>,
+        in arena: inout Arena
+    ) throws(CSVError) {
+        let record: CSVRecord = self.found
+        for index in 0..<count {
+            unsafe values[index] = try self.table.value(ofColumn: index, of: record, self.fields, in: &arena)
+        }
     }
 
     /// Adds the current record's cells to the type statistics of their columns.

@@ -195,7 +195,7 @@ struct CSVTable: ~Copyable {
     ) throws(CSVError) -> Value {
         var text = try record.value(of: fields[index], in: &arena)
         if self.layout.hasSpacedSeparators, index > 0, !fields[index].isQuoted { text = text.withoutLeadingSpaces }
-        if self.checksText { try self.check(text.text, column: index) }
+        if self.checksText { try Self.check(text.text, column: index, among: self.header.names) }
         if self.layout.syntax.escapesFormulas, SpreadsheetFormula.isEscaped(text.text) {
             text = Value(.string, text: text.text.slice(1, text.count))
         }
@@ -204,10 +204,10 @@ struct CSVTable: ~Copyable {
         return try self.types.value(text, column: index)
     }
 
+    /// Validates a cell; this is static, because calling a method would copy the table for every cell.
     @inline(never)
-    private func check(_ cell: Bytes, column: Int) throws(CSVError) {
+    private static func check(_ cell: Bytes, column: Int, among names: [String]) throws(CSVError) {
         guard !cell.isUTF8 else { return }
-        let names = self.header.names
         throw .invalidText(column: column < names.count ? names[column] : CSVHeader.positionalName(column))
     }
 }
