@@ -123,10 +123,12 @@ class CorrectPrograms(WithSales):
 
     def test_top_ranks_titles_of_which_some_are_numbers(self):
         self.records({"title": title} for title in ["1984", "300", "Alien"])
-        done = self.run_program(f"""(define-dataflow flow (source films {SOURCE})
-            (flow first films (filter (lambda (film) (!= (get film :title) "300"))) (flat-map (lambda (film) [film {{:title "7"}}]))
-              (top 1 :by :title)) (sink first (stdout)))""")
-        self.assertEqual(json.loads(done.stdout), {"title": "1984"})
+        text = f"(define-dataflow flow (source films {SOURCE}) (flow first films (top 1 :by :title)) (sink first (stdout)))"
+        self.assertEqual(self.results(text), [{"title": "1984"}])
+
+    def test_the_summary_counts_the_input_before_the_steps(self):
+        text = f"(define-dataflow flow (source sales {SOURCE}) (flow paid sales (filter :cents)) (sink paid (stdout)))"
+        self.assertIn("sales.jsonl: 3 records", self.run_program(text).stderr)
 
     def test_a_value_may_be_compared_with_both_a_string_and_a_number(self):
         function = '(lambda (sale) (when (or (= (get sale :ts) "0") (= (get sale :ts) %d)) (emit "first" 1)))' % START

@@ -230,6 +230,14 @@ class Files(harness.WithDirectory):
 
         self.assertEqual(self.succeed(self.PAY + edited + self.FOLLOWER, *self.RESUME), ["100 2 1"])
 
+    def test_an_edit_reads_what_its_new_job_has_written(self):
+        copy = '(put! m "copy" (get m "a" 0)) (println (get m "copy"))'
+        load = """(define-mapreduce load :input (distributed-files "in.jsonl" :format 'json) :output m
+                    :map (lambda (r) (emit (get r :k) (get r :n)))) (await (submit-job load))"""
+        self.interrupt(self.PAY + copy)
+
+        self.assertEqual(self.succeed(self.PAY + load + copy + self.FOLLOWER + "(submit-job job)", *self.RESUME), ["1"])
+
     def test_an_edit_of_a_payment_is_refused(self):
         self.interrupt(self.PAY + "(pay 100)")
 
@@ -253,7 +261,7 @@ class Files(harness.WithDirectory):
         self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["7 7"])
 
     def test_a_followed_source_has_the_format_of_its_job(self):
-        (self.folder / "in.csv").write_text('n;m\n"1\n";x\n\n;\n2;y\n')
+        (self.folder / "in.csv").write_text('\nn;m\n"1\n";x\n\n;\n2;y\n')
         (self.folder / "in.jsonl").write_text('{"n": 1}\n{"n": 2}')
         text = '(define-stream-processor job :source (distributed-files "%s" :follow true) %s (map (lambda (r) [(get r :n)])))'
 

@@ -37,7 +37,7 @@ struct CallFingerprint {
         /// The hash of the builtin and its arguments.
         let hash: UInt32
 
-        /// The hash of the entry that the call uses, or else of the whole map, or 0 if it uses no stored data.
+        /// The hash of the entry that the call uses, or else of its map or the call, or 0 for the time and UUIDs.
         let subject: UInt32
         let kind: Kind
     }
@@ -74,11 +74,9 @@ extension CallFingerprint {
         let space: UInt32? = data.map { $0.name.utf8.reduce($0.form.rawValue.utf8.reduce(basis, mix), mix) }
         self.position = bytes.reduce((basis ^ UInt32(truncatingIfNeeded: range.start)) &* 16_777_619, mix)
         self.space = space ?? 0
-        self.content = Content(
-            hash: bytes.reduce(builtin.name.utf8.reduce(space ?? basis, mix), mix),
-            subject: space.map { bytes.prefix(keyEnd).reduce($0, mix) } ?? 0,
-            kind: kind
-        )
+        let hash: UInt32 = bytes.reduce(builtin.name.utf8.reduce(space ?? basis, mix), mix)
+        let subject: UInt32 = space.map { bytes.prefix(keyEnd).reduce($0, mix) } ?? hash
+        self.content = Content(hash: hash, subject: builtin == .now || builtin == .uuid ? 0 : subject, kind: kind)
     }
 }
 

@@ -162,6 +162,7 @@ final class CallJournal {
     /// Returns the result that an earlier run recorded for the given call, or nil if no earlier run reached it.
     func recall(_ call: CallFingerprint, at range: SourceRange) throws(EvaluationError) -> CallNote.Outcome? {
         if let deviation = self.deviation { throw deviation }
+        if self.context.batchRuns.withLock({ $0.hasRunJob }) { self.earlier.hasNewEffect = true }
         // This journal may start with copies of the earlier calls, which must not be replayed twice.
         switch (self.earlier.take(call), self.left.popFirst()) {
         case (_, let next?):

@@ -15,9 +15,11 @@ struct EarlierCalls {
     private var effects: ArraySlice<CallNote> = []
     private var outcomes: [UInt32: ArraySlice<CallNote.Outcome>] = [:]
 
-    /// The entries and maps that this run has assigned, and whether it has had a new effect.
+    /// The entries and maps that this run has assigned.
     private var changed: Set<UInt32> = []
-    private var hasNewEffect: Bool = false
+
+    /// Whether this run may have changed anything else, so that no recorded read is current.
+    var hasNewEffect: Bool = false
 
     /// Collects journals, newest first; all but the oldest may have ended before they had copied their predecessor.
     ///

@@ -283,7 +283,7 @@ final class FollowingReader: FileStreamReader {
         if rows.isAtEnd { self.drain(open.index, open.file, hasRest: false) }
     }
 
-    /// Returns the first record of a CSV file with its newline.
+    /// Returns the first record of a CSV file with its newline, without the empty lines before it.
     private func header(of file: DiskFile, at start: Int64, _ disk: DiskInspector) throws(ConnectorError) -> [UInt8] {
         guard let content = try disk.open(file, blockBytes: ContentReader.headBlockBytes) else { return [] }
         try content.seek(to: start)
@@ -292,18 +292,22 @@ final class FollowingReader: FileStreamReader {
 
     static func header(reading next: () throws(ConnectorError) -> [UInt8]) throws(ConnectorError) -> [UInt8] {
         var header: [UInt8] = []
-        var isQuoted = false
+        var (isQuoted, hasText) = (false, false)
         while header.count < Self.headerLimit {
             let bytes = try next()
             if bytes.isEmpty { break }
             let end = bytes.firstIndex { byte in
                 if byte == UInt8(ascii: "\"") { isQuoted.toggle() }
-                return byte == UInt8(ascii: "\n") && !isQuoted
+                if byte != UInt8(ascii: "\n"), byte != UInt8(ascii: "\r"), !RecordCutter.byteOrderMark.contains(byte) {
+                    hasText = true
+                }
+                return byte == UInt8(ascii: "\n") && !isQuoted && hasText
             }
             header += bytes[...(end ?? bytes.count - 1)]
             if end != nil { break }
         }
-        return header.starts(with: RecordCutter.byteOrderMark) ? Array(header.dropFirst(3)) : header
+        let text: ArraySlice<UInt8> = header.dropFirst(header.starts(with: RecordCutter.byteOrderMark) ? 3 : 0)
+        return Array(text.drop { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") })
     }
 
     /// Delivers records from the open file, and closes the file when its end is reached.

@@ -297,7 +297,7 @@ final class RecordCutter {
                 self.skip = .nothing
             } else if self.needsHeader {
                 self.header = unsafe Array(self.memory[start..<last]) + [UInt8(ascii: "\n")]
-                self.needsHeader = false
+                self.needsHeader = start == last
             } else if self.ends == .json ? !self.isBlank(start..<last) : start < last || !self.hasHeader {
                 guard let value = unsafe self.value(start..<last) else {
                     self.searched = start

@@ -35,6 +35,9 @@ struct BatchSubmission: Sendable {
 struct BatchRuns {
     var isInHandler = false
     var storeSinkCount = 0
+
+    /// Whether a job has run, instead of being found in the ledger.
+    var hasRunJob: Bool = false
     var history = RoundHistory()
 
     /// The ``BatchLedger/Code/job`` of the last job that writes each output.
@@ -86,6 +89,7 @@ extension ProgramContext {
             runs.storeSinkCount += definition.sinks.count { StoreConnector(rawValue: $0.name) != nil }
             return BatchSubmission(storeSinks: first..<runs.storeSinkCount + 1)
         }
+        defer { if batch.finished == nil || batch.isStale { self.batchRuns.withLock { $0.hasRunJob = true } } }
         guard let recorder = self.options.streaming.batches, !batch.isFromHandler else { return batch }
         let names: [String] = [definition.name] + (definition.inputs + definition.sinks).flatMap(\.names)
         let footprint: JobFootprint = definition.footprint(stopsWhenIdle: false)
