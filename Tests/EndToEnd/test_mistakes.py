@@ -46,7 +46,7 @@ class Mistakes(WithSales):
             ("symbol-as-field", job("(lambda (sale) (emit (get sale 'shop) 1))")),
             ("combiner-changes-result", job(BY_SHOP, ":combiner sum :reduce (lambda (shop all) (emit shop (count all)))")),
             ("combiner-changes-result", job(BY_SHOP, ":combiner sum :reduce (lambda (shop all) (emit shop (sum (map inc all))))")),
-            ("combiner-changes-result", job(BY_SHOP, ":combiner (lambda (all) (mean all)) :reduce (lambda (shop all) (emit shop (mean all)))")),
+            ("combiner-changes-result", job(BY_SHOP, ":combiner (lambda (all) (mean all)) :reduce (lambda (k all) (emit k (mean all)))")),
             ("unknown-field", stream("(map (lambda (sale) {:shop 1 :cents (get sale :cents)}))" + window(":shop", ":n (sum :cnets)"))),
             ("constant-seed", "(define (coin) (random 7))" + job("(lambda (sale) (emit sale (coin)))")),
             ("unrepeatable-write", '(define n (distributed-counter "n"))' + stream("(map (lambda (sale) (increment! n) sale))")),
@@ -131,7 +131,7 @@ class CorrectPrograms(WithSales):
         self.assertIn("sales.jsonl: 3 records", self.run_program(text).stderr)
 
     def test_a_value_may_be_compared_with_both_a_string_and_a_number(self):
-        function = '(lambda (sale) (when (or (= (get sale :ts) "0") (= (get sale :ts) %d)) (emit "first" 1)))' % START
+        function = f'(lambda (sale) (when (or (= (get sale :ts) "0") (= (get sale :ts) {START})) (emit "first" 1)))'
         self.assertEqual(self.printed(job(function)), ["first\t1"])
 
     def test_a_reduce_with_a_combiner_may_test_for_values(self):

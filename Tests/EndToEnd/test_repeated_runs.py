@@ -226,7 +226,8 @@ class Files(harness.WithDirectory):
     def test_an_edit_changes_settings_but_repeats_no_payment(self):
         self.interrupt(self.PAY + "(with-lock l (put! m :limit 1)) (pay 100) (put! m :sum 0) (update! m :sum inc) (get m :limit)")
 
-        edited = "(now) (with-lock l (put! m :limit 2)) (pay 100) (put! m :sum 0) (update! m :sum inc) (println (get m :paid) (get m :limit) (get m :sum))"
+        edited = """(now) (with-lock l (put! m :limit 2)) (pay 100) (put! m :sum 0) (update! m :sum inc)
+                    (println (get m :paid) (get m :limit) (get m :sum))"""
 
         self.assertEqual(self.succeed(self.PAY + edited + self.FOLLOWER, *self.RESUME), ["100 2 1"])
 
@@ -255,7 +256,8 @@ class Files(harness.WithDirectory):
 
     def test_a_transient_actor_receives_its_messages_again(self):
         text = self.PAY + """(define-distributed-actor rate :state 1 (receive ((set n) (become n)) ((show to) (! to state))))
-                             (define a (spawn-actor 'rate)) (! a (set 7)) (pay (await (? a show))) (println (await (? a show)) (get m :paid))"""
+                             (define a (spawn-actor 'rate)) (! a (set 7)) (pay (await (? a show)))
+                             (println (await (? a show)) (get m :paid))"""
         self.interrupt(text)
 
         self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["7 7"])
@@ -265,7 +267,8 @@ class Files(harness.WithDirectory):
         (self.folder / "in.jsonl").write_text('{"n": 1}\n{"n": 2}')
         text = '(define-stream-processor job :source (distributed-files "%s" :follow true) %s (map (lambda (r) [(get r :n)])))'
 
-        for source, expected in [(("in.jsonl", ""), ["[1]", "[2]"]), (("in.csv", ':format (csv :header true :separator ";")'), ['["1\\n"]', '["2"]'])]:
+        for source, expected in [(("in.jsonl", ""), ["[1]", "[2]"]),
+                                 (("in.csv", ':format (csv :header true :separator ";")'), ['["1\\n"]', '["2"]'])]:
             self.assertEqual(self.succeed(text % source, "--until-idle", "100ms"), expected)
 
     def test_a_line_that_grows_after_a_drain_stops_the_stream(self):
