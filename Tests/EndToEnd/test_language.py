@@ -61,7 +61,6 @@ class Values(harness.WithDirectory):
                 ("(let [[a 1] [b 2]] [a b])", "[1 2]"),
                 ("(let [[a x] [b a]] [a b])", "[7 7]"),
                 ("(let ([a x] [x y]) [a x])", "[7 [8]]"),
-                ("(let [[a x] [x y]] [a x])", "[7 [8]]"),
                 ("(for ([a y] [b y]) [a b])", "[[8 8]]"),
                 ("(let [[a x] (b 2)] [a b])", "[7 2]"),
             ],

@@ -53,7 +53,9 @@ extension Lambda {
         func isValues(_ expression: Expression) -> Bool {
             switch expression.kind {
             case .variable(let variable): variable == self.parameters.last
-            case .builtin(.map, let arguments), .builtin(.filter, let arguments): isValues(arguments[1])
+            case .builtin(.map, let arguments): isValues(arguments[1])
+            // A builtin test of the type gives the same answer for a combined value.
+            case .builtin(.filter, let arguments): arguments[0].constant == nil && isValues(arguments[1])
             case .forEach(_, let sequence, _, false): isValues(sequence)
             default: false
             }
