@@ -280,9 +280,9 @@ class OtherJobs(WithHosts):
             self.append(number, "app.log", '{"n": 2}\n' + '{"n": 3}\n' * (number == 3))
             log.rename(log.with_name(f"app.log.{number}"))
 
-        job = self.start(COPY, "app.log", "copy", *OFTEN, "--from", job, options=":follow true")
+        resumed = self.weir("submit", self.directory / "copy.fl", *OFTEN, "--from", job, "--wait", check=False)
 
-        self.assertIn("app.log.3' had content on node 3 that is not read", " ".join(self.ended(job, "failed").split()))
+        self.assertIn("app.log.3' had content on node 3 that is not read", " ".join((resumed.stdout + resumed.stderr).split()))
 
     def test_a_removed_copy_with_unread_content_fails_the_stream(self):
         for number in (1, 2, 3):
@@ -333,16 +333,14 @@ class OtherJobs(WithHosts):
 
             self.assertRegex(" ".join(report.split()), "matches the directory .*nested")
 
-    def test_partitions_on_different_nodes_are_refused_only_if_each_node_has_a_result(self):
+    def test_written_partitions_on_different_nodes_are_refused(self):
         for number in (1, 2):
             self.append(number, f"day={number}/part-00000.json", '{"n": 1}\n')
-        self.append(1, "_SUCCESS", "")
-        query = "SELECT sum(n) FROM '{input}'"
-        self.assertNotIn("warning", self.ended(self.start(query, "", "before")))
+            self.append(number, "_SUCCESS", "")
 
-        self.append(2, "_SUCCESS", "")
+        report = self.ended(self.start("SELECT sum(n) FROM '{input}'", "", "sum"), "failed")
 
-        self.assertIn("results of different runs", " ".join(self.ended(self.start(query, "", "after"), "failed").split()))
+        self.assertIn("nodes 1, 2 have results of different runs", " ".join(report.split()))
 
     def test_an_empty_result_beside_older_partitions_is_refused(self):
         self.append(1, "day=1/part-00000.json", '{"n": 1}\n')

@@ -136,7 +136,8 @@ extension JobFailure {
             }
         self.init(cause, message: error.message, fault: error.fault)
         self.isOutage = error.isOutage
-        self.isRefusal = error.cause is ResumeRefusal
+        // A restart would not find the removed files again, and would continue without their records.
+        self.isRefusal = error.cause is ResumeRefusal || error.fault == .lostInput && error.domain == .user
     }
 }
 

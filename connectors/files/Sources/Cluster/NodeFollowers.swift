@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import CoreTypes
 
 /// The discovery of followed files on the nodes that have disks of their own.
 struct NodeFollowers {
@@ -195,7 +196,9 @@ struct NodeFollowers {
         guard let loss = losses.first, !self.settings.selection.allowsPartial else {
             return self.route.files.warn(losses)
         }
-        throw ConnectorError(.user, retry: .never, "\(loss), or set :allow-partial true to accept the loss")
+        throw ConnectorError(.user, retry: .never, "\(loss), or set :allow-partial true to accept the loss").with(
+            .lostInput
+        )
     }
 
     private static func record(named name: String) -> FileRecord? {
