@@ -105,7 +105,7 @@ import Testing
         _ = try process.wait()
         try self.folder.write(program.replacingOccurrences(of: "SPIN", with: "1"), to: "job.fl")
 
-        let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", "2")
+        let outcome = try self.folder.run("--state", "state", "--resume", "--keep-state", "--parallelism", "2")
 
         #expect(outcome.code == 0, "\(outcome.notes)")
         let counts = try self.folder.lines().compactMap { line in
