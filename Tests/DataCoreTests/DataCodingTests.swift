@@ -70,6 +70,18 @@ import Testing
         #expect(downgraded == [DataCommand.transact(plain).encoded, nil])
     }
 
+    @Test func `a claim is not sent to replicas that would ignore it`() throws {
+        let queue = try #require(DataKey(queue: "q"))
+        let claim = try #require(QueueClaim.operation(on: queue, through: 7))
+
+        let downgraded = DataCommand.downgrade(
+            DataCommand.transact(DataTransaction(operations: [claim])).encoded,
+            toForm: 4
+        )
+
+        #expect(downgraded.flatMap { DataCommand($0) } == .transact(DataTransaction(operations: [])))
+    }
+
     @Test func `the reply to a batch always uses the first format`() throws {
         var store = DataStore()
         var batch = DataBatch()

@@ -147,6 +147,44 @@ private struct CheckpointedReader {
         }
     }
 
+    @Test func `an item goes either to the stream or to another consumer`() throws {
+        for seed in UInt64(1)...40 {
+            let log = ScriptedLog(seed: seed)
+            let (cursor, queue) = try Self.register(log, id: 1)
+            var reader = CheckpointedReader(cursor)
+            var (sent, taken) = ([[UInt8]](), [[UInt8]]())
+            log.interleave = {
+                let before = log.contents(of: queue)
+                if log.number(below: 4) == 0 { log.apply([.dequeue(queue)]) }
+                taken += Set(before).subtracting(log.contents(of: queue))
+                guard log.number(below: 2) == 0 else { return }
+                sent.append(Array("\(sent.count)".utf8))
+                log.apply([.append(queue, sent[sent.count - 1], milliseconds: 0)])
+            }
+            for _ in 0..<30 { _ = try reader.step(takesCheckpoint: log.number(below: 3) == 0) }
+
+            log.interleave = {}
+            while try reader.step(takesCheckpoint: true) {}
+
+            let received = reader.records.compactMap(\.value) + taken
+            #expect(!taken.isEmpty && received.count == sent.count && Set(received) == Set(sent), "seed \(seed)")
+        }
+    }
+
+    @Test func `the items of a stream that has failed become available again`() throws {
+        let log = ScriptedLog()
+        let (cursor, queue) = try Self.register(log, id: 1)
+        log.apply([.append(queue, [1], milliseconds: 0)])
+        _ = try cursor.read(after: 0)
+        log.apply([.dequeue(queue)])
+        #expect(log.contents(of: queue) == [[1]])
+
+        log.pass(milliseconds: QueueClaim.leaseMilliseconds + 1)
+        log.apply([.dequeue(queue)])
+
+        #expect(log.contents(of: queue).isEmpty)
+    }
+
     @Test func `an item whose lease expires after the stream has passed it is read later`() throws {
         let log = ScriptedLog()
         let (cursor, queue) = try Self.register(log, id: 1)

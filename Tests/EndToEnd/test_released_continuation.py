@@ -35,6 +35,10 @@ PAYMENT = """(define paid (distributed-map "paid")) (update! paid :n (lambda (n)
 (define-dataflow job (source all (distributed-files "in.jsonl" :follow true))
   (sink all (distributed-path "left" :format 'json)) (sink all (distributed-path "right" :format 'json)))
 """
+CLAIMED = ARCHIVE.with_name("claimed.tar.xz")
+CLAIM = """(define items (distributed-queue "items")) (enqueue! items 1) (enqueue! items 2)
+(define-stream-processor job :source items :sink (distributed-path "job" :format 'json))
+"""
 STATE = ["--state", "state", "--resume"]
 
 
@@ -76,6 +80,25 @@ class ReleasedEdit(harness.WithDirectory):
         self.assertEqual((printed, written(self.directory, "left"), written(self.directory, "right")), (["1"], [1], [1]))
 
 
+class ReleasedClaim(harness.WithDirectory):
+    def test_a_killed_stream_reads_the_items_that_it_had_claimed(self):
+        with tarfile.open(CLAIMED) as archive:
+            archive.extractall(self.directory)
+
+        weir(self.directory, "run", "job.fl", *STATE, "--until-idle", "200ms")
+
+        self.assertEqual(written(self.directory, "job"), [1, 2])
+
+
+def record_claim(folder):
+    (folder / "job.fl").write_text(CLAIM)
+    with subprocess.Popen([harness.WEIR, "run", "job.fl", *STATE, "--checkpoint-interval", "1h"], cwd=folder) as running:
+        status = folder / "state/job/status"
+        serving.eventually(lambda: status.exists() and "input-records 2" in status.read_text(), "the items are read")
+        running.kill()
+    subprocess.run(["tar", "--owner=0", "--group=0", "--numeric-owner", "-cJf", CLAIMED, "."], cwd=folder, check=True)
+
+
 def record_edit(folder):
     (folder / "in.jsonl").write_text("1\n")
     (folder / "job.fl").write_text(PAYMENT)
@@ -101,6 +124,6 @@ def record(folder):
 
 
 if __name__ == "__main__":
-    for recorder in record, record_edit:
+    for recorder in record, record_edit, record_claim:
         with tempfile.TemporaryDirectory() as directory:
             recorder(pathlib.Path(directory))

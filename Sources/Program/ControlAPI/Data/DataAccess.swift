@@ -94,6 +94,10 @@ struct DataAccess: Sendable {
         try Self.read(try await self.ask(.extent(of: queue)), DataStore.extent)
     }
 
+    func firstItem(of queue: DataKey) async throws -> QueueItem? {
+        try Self.read(try await self.ask(.firstItem(queue, after: 0)), DataStore.items(from:)).elements.first
+    }
+
     private static func read<Value>(
         _ reply: [UInt8],
         _ value: ([UInt8]) throws(MessageError) -> Value

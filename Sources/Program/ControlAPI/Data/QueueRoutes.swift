@@ -157,7 +157,7 @@ struct QueueRoutes {
         if let known = try await remembered.reply(from: self.data) { return known.text }
         for _ in 0..<DataAccess.attemptLimit {
             // Read the item first, because the transaction that removes it must also store the response.
-            guard let item = try await self.data.extent(of: queue).first else { return nil }
+            guard let item = try await self.data.firstItem(of: queue) else { return nil }
             let operation = DataTransaction.Operation.take(queue, number: item.number, attempt: item.attempt)
             let transaction = DataTransaction(operations: [operation])
             let commit = try await self.data.commit(transaction, for: remembered, reply: Self.document(of: item))

@@ -101,7 +101,7 @@ extension DataBuiltins {
         defer { watch?.close() }
         while true {
             if let item = try take(&self) { return item }
-            let watching = watch ?? DataWatch(calls.log) { !$0.items(of: key, limit: 1).isEmpty }
+            let watching = watch ?? DataWatch(calls.log) { $0.firstItem(of: key) != nil }
             watch = watching
             repeat {
                 let now = calls.log.now

@@ -12,7 +12,7 @@ package struct StoreCopy: ActorSource {
     package func row(at place: DataPlace) -> DataRow? { self.store[place.dataKey].map { DataRow($0) } }
 
     package func firstItem(of queue: DataPlace, after number: UInt64) -> DataItem? {
-        self.store.items(of: queue.dataKey, after: number, limit: 1).first.map { DataItem($0) }
+        self.store.firstItem(of: queue.dataKey, after: number).map { DataItem($0) }
     }
 
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataPlace) -> Bool {

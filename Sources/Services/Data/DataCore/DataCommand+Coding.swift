@@ -9,13 +9,16 @@ extension DataCommand {
     ///
     /// Each command is encoded in the oldest format that can express it.
     package static let form: UInt8 = 1
-    package static let newestForm: UInt8 = 4
+    package static let newestForm: UInt8 = 5
 
     /// The format for change feeds and lease renewals, which no earlier format can express.
     package static let feedForm: UInt8 = 3
 
     /// The format that adds clock readings, priorities, named items and version skipping.
     package static let clockForm: UInt8 = 4
+
+    /// The format that adds ``QueueClaim``, whose rows an older replica would store but ignore.
+    fileprivate static let claimForm: UInt8 = 5
 
     private var form: UInt8 {
         if case .clockTick = self { return Self.clockForm }
@@ -27,14 +30,15 @@ extension DataCommand {
 
     /// Converts an encoded command to its closest equivalent in an older format, or returns nil if there is none.
     ///
-    /// The conversion drops transaction priorities and version skips. In format 1, replaced rows also lose their
-    /// deadlines.
+    /// The conversion drops transaction priorities, version skips and claims. In format 1, replaced rows also lose
+    /// their deadlines.
     package static func downgrade(_ command: [UInt8], toForm form: UInt8) -> [UInt8]? {
         guard command.first ?? 0 > form, case .transact(var transaction)? = DataCommand(command) else { return command }
         transaction.priority = nil
         transaction.operations = transaction.operations.compactMap { operation in
             switch operation {
             case .replace(let key, let value) where form < operation.form: .set(key, value, milliseconds: nil)
+            case .set where form < operation.form: nil
             // No named items can exist until format 4 is in use.
             case .removeNamed(_, name: nil), .skipVersions: nil
             default: operation
@@ -132,6 +136,7 @@ extension DataTransaction.Operation {
         case .replace: 2
         case .feed, .renewLease: DataCommand.feedForm
         case .removeNamed, .skipVersions: DataCommand.clockForm
+        case .set(let key, _, .some) where key.space == KeySpace.queueClaims.rawValue: DataCommand.claimForm
         default: DataCommand.form
         }
     }

@@ -11,7 +11,7 @@ package enum DataQuery: Hashable, Sendable {
     case rows(space: String, prefix: [UInt8], after: DataKey?)
     /// The available items in a queue, starting after the given item number.
     case items(DataKey, after: UInt64)
-    /// The first available item after the given item number, returned as a page.
+    /// The first available and unclaimed item after the given item number, returned as a page.
     case firstItem(DataKey, after: UInt64)
     /// The queues in a space that have available items, starting after the given key.
     case queues(space: String, after: DataKey?)
@@ -143,9 +143,8 @@ extension DataStore {
             }
             page.write(to: &writer) { item, writer in item.write(to: &writer) }
         case .firstItem(let key, let after):
-            DataPage(elements: self.items(of: key, after: after, limit: 1)).write(to: &writer) { item, writer in
-                item.write(to: &writer)
-            }
+            let items: [QueueItem] = self.firstItem(of: key, after: after).map { [$0] } ?? []
+            DataPage(elements: items).write(to: &writer) { item, writer in item.write(to: &writer) }
         case .queues(let space, let after):
             self.page(
                 of: space,

@@ -28,7 +28,7 @@ extension DataStore {
                     self.setDeadline(milliseconds, of: .item(key, number), in: key.bucket, stamp)
                 }
             case .expect: continue
-            case .dequeue(let key): items.append(self.take(from: key) { $0.removeFirst() })
+            case .dequeue(let key): items.append(self.takeFirst(from: key))
             case .lease(let key, let milliseconds, let attemptLimit, let failures):
                 items.append(self.lease(key, milliseconds, attemptLimit, failures, stamp))
             case .clear(let space, let buckets): self.clear(space, buckets)
@@ -58,7 +58,7 @@ extension DataStore {
                     taken.insert(TakenItem(queue: key, number: number)).inserted
                 else { return .missing(operation: place) }
             case .expect(let key, let after, let number):
-                guard (self.items(of: key, after: after, limit: 1).first?.number ?? 0) == number else {
+                guard (self.firstItem(of: key, after: after)?.number ?? 0) == number else {
                     return .missing(operation: place)
                 }
             case .remove, .renew, .renewLease, .dequeue, .lease, .clear, .feed, .removeNamed, .skipVersions: continue
@@ -119,6 +119,11 @@ extension DataStore {
         self.setDeadline(milliseconds, of: .item(key, stamp.rawValue), in: key.bucket, stamp)
     }
 
+    private mutating func takeFirst(from key: DataKey) -> QueueItem? {
+        let claimed: UInt64 = self.lastClaimed(in: key)
+        return self.take(from: key) { $0.removeFirst(after: claimed) }
+    }
+
     private mutating func take(from key: DataKey, _ body: (inout ItemQueue) -> QueueItem?) -> QueueItem? {
         let item = self.change(key) { shard -> QueueItem? in
             guard let place = shard.queues.index(forKey: key) else { return nil }
@@ -140,7 +145,7 @@ extension DataStore {
         _ failures: DataKey,
         _ stamp: Stamp
     ) -> QueueItem? {
-        while var item = self.take(from: key, { $0.removeFirst() }) {
+        while var item = self.takeFirst(from: key) {
             guard item.attempt < attemptLimit else {
                 item.attempt = 0
                 self.count(Self.cost(failures, item.content), in: failures.space)

@@ -76,7 +76,11 @@ struct ItemQueue: Sendable {
         return self.unindex(self.place(of: number).map { self.ready.remove(at: $0) })
     }
 
-    mutating func removeFirst() -> QueueItem? { self.unindex(self.ready.popFirst()) }
+    /// Removes and returns the first available item after the given number.
+    mutating func removeFirst(after number: UInt64) -> QueueItem? {
+        let place: Int = number < .max ? self.position(from: number + 1) : self.ready.count
+        return place < self.ready.count ? self.unindex(self.ready.remove(at: place)) : nil
+    }
 
     mutating func hold(_ item: QueueItem) { self.held[item.number] = item }
 

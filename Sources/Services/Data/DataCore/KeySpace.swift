@@ -41,6 +41,8 @@ package enum KeySpace: String, CaseIterable, Sendable {
     case sinkMarkers = "sink"
     /// The registrations that record which stream reads each queue.
     case queueReaders = "reader"
+    /// The ``QueueClaim`` of each queue that a stream is reading.
+    case queueClaims = "claim"
 
     /// The kinds of key space that store a program's actor data.
     package static let ofActors: [KeySpace] = [

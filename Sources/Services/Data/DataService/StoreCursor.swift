@@ -40,6 +40,9 @@ package protocol StoreCursor: Sendable {
     /// Those records must already be covered by a checkpoint.
     func acknowledge(through position: UInt64) throws(StoreFailure)
 
+    /// Keeps the records up to the given position from other consumers, for the duration of a ``QueueClaim``.
+    func claim(through position: UInt64) throws(StoreFailure)
+
     /// Removes the registration.
     ///
     /// Call this only when no later run can resume from it.
@@ -107,6 +110,9 @@ package struct MapCursor: StoreCursor {
         try self.client.perform([.feed(self.id, .acknowledge(through: position))])
     }
 
+    /// Does nothing, because every feed has its own copy of the changes.
+    package func claim(through position: UInt64) throws(StoreFailure) {}
+
     package func release() throws(StoreFailure) { try self.client.perform([.feed(self.id, .close)]) }
 }
 
@@ -162,7 +168,7 @@ package struct QueueCursor: StoreCursor {
     }
 
     package func read(after position: UInt64) throws(StoreFailure) -> CursorPage {
-        let items = try self.items(after: position)
+        let items: (elements: [QueueItem], isLast: Bool) = try self.claimItems(after: position)
         // Check progress after the read, because the read is valid only if no items were removed before it.
         let (removed, version) = try self.progress()
         guard removed <= position else {
@@ -194,6 +200,21 @@ package struct QueueCursor: StoreCursor {
     }
 
     package func release() throws(StoreFailure) {}
+
+    package func claim(through position: UInt64) throws(StoreFailure) {
+        _ = try self.progress()
+        guard let operation = QueueClaim.operation(on: self.queue, through: position) else { return }
+        try self.client.perform([operation])
+    }
+
+    /// Claims a page, and reads it again, because another consumer may have taken an item before the claim.
+    private func claimItems(after position: UInt64) throws(StoreFailure) -> (elements: [QueueItem], isLast: Bool) {
+        guard let last = try self.items(after: position).elements.last?.number else { return ([], true) }
+        try self.claim(through: last)
+        let page: DataPage<QueueItem> = try self.items(after: position)
+        let claimed: [QueueItem] = page.elements.filter { $0.number <= last }
+        return (claimed, page.isLast && claimed.count == page.elements.count)
+    }
 
     /// Removes items that have been read.
     ///

@@ -79,7 +79,7 @@ final class QueueConsumer: DataFollower {
     var isIdle: Bool { self.log.inspect { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
-        let hasItems = store.hasItems(self.key)
+        let hasItems = store.firstItem(of: self.key) != nil
         let isWanted = self.state.withLock { state in
             state.mayHaveItems = hasItems
             return hasItems && !state.isLeasing && state.held.count < self.definition.concurrency

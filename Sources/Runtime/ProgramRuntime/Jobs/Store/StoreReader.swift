@@ -1,5 +1,6 @@
 internal import ConnectorKit
 internal import CoreTypes
+internal import DataCore
 internal import DataService
 internal import Engine
 internal import Environment
@@ -44,6 +45,9 @@ private final class PageFetcher: Sendable {
         /// The next position to acknowledge.
         var covered: UInt64?
         var closedAt: Duration?
+
+        /// The position of the last record that the subtask had received when it closed the reader.
+        var delivered: UInt64 = 0
     }
 
     let state = Mutex(State())
@@ -57,6 +61,7 @@ private final class PageFetcher: Sendable {
     /// The delay doubles until it reaches this value.
     private static let pauseMillisecondsLimit: Int64 = 50
     private static let retryMilliseconds: Int64 = 500
+    private static let renewalInterval: Duration = .milliseconds(QueueClaim.leaseMilliseconds / 3)
 
     /// The timeout for the final acknowledgement when the reader is closed.
     ///
@@ -82,14 +87,24 @@ private final class PageFetcher: Sendable {
     }
 
     private func run(_ cursor: any StoreCursor, after start: UInt64, wake: () -> Void) {
-        var (position, pause) = (start, Int64(1))
+        var (position, removed, pause) = (start, start, Int64(1))
+        var claimedAt: Duration = SystemMonotonicClock().now
         while true {
             let (covered, hasCapacity, isClosed) = self.state.withLock { state in
                 (state.covered.take(), state.pages.count < Self.pagesLimit, state.closedAt != nil)
             }
             do throws(StoreFailure) {
                 if let covered { try cursor.acknowledge(through: covered) }
-                if isClosed { return }
+                removed = covered ?? removed
+                if isClosed {
+                    let delivered: UInt64 = self.state.withLock { $0.delivered }
+                    if delivered < position { try cursor.claim(through: delivered) }
+                    return
+                }
+                if removed < position, SystemMonotonicClock().now - claimedAt > Self.renewalInterval {
+                    claimedAt = SystemMonotonicClock().now
+                    try cursor.claim(through: position)
+                }
                 if hasCapacity, try self.fetch(cursor, after: &position, wake: wake) {
                     pause = 1
                     continue
@@ -135,8 +150,10 @@ private final class PageFetcher: Sendable {
         self.wakeup.signal()
     }
 
-    func close() {
-        self.state.withLock { $0.closedAt = SystemMonotonicClock().now }
+    func close(before position: Int64) {
+        self.state.withLock {
+            ($0.closedAt, $0.delivered) = (SystemMonotonicClock().now, UInt64(clamping: position - 1))
+        }
         self.wakeup.signal()
         self.thread.withLock { $0.take()?.join() }
     }
@@ -258,5 +275,5 @@ final class StoreReader: RemoteStreamReader {
         if let split = positions.first { self.fetcher?.acknowledge(before: split.position) }
     }
 
-    func close() { self.fetcher.take()?.close() }
+    func close() { self.fetcher.take()?.close(before: self.position) }
 }
