@@ -24,6 +24,25 @@ extension Interpreter {
         }
     }
 
+    /// Throws if a key and the best earlier one are strings whose numbers are in the opposite order.
+    private static func checkOrder(
+        of key: ReferenceValue,
+        after earlier: [ReferenceValue],
+        _ call: BuiltinCall
+    ) throws(EvaluationError) {
+        let best = Self.sorted(earlier, by: earlier, isDescending: call.builtin == .maxBy).first
+        guard case .string(let left) = key, case .string(let right)? = best else { return }
+        let (one, other) = (left.string, right.string)
+        guard
+            [one, other].allSatisfy({ $0.wholeMatch(of: /[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?/) != nil }),
+            let first = Double(one), let second = Double(other), first != second, (first < second) != (one < other)
+        else { return }
+        let message =
+            "\(call.builtin.name) compares strings that spell numbers of different lengths; as strings, "
+            + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
+        throw EvaluationError(.mistake(message), at: call.range)
+    }
+
     private static func position(_ call: BuiltinCall) throws(EvaluationError) -> Int? {
         let matches: [Bool]
         switch call[0] {
@@ -112,6 +131,7 @@ extension Interpreter {
                 call.builtin == .mapIndexed ? [.integer(Int64(index)), element] : [element]
             let result: ReferenceValue = try self.apply(function, arguments, at: call.range)
             if [.takeWhile, .dropWhile].contains(call.builtin), !result.isTrue { break }
+            if [.maxBy, .minBy].contains(call.builtin) { try Self.checkOrder(of: result, after: results, call) }
             results.append(result)
         }
         switch call.builtin {

@@ -14,6 +14,9 @@ extension Workspace {
             let order: Int = try self.walk(builtin) { (walk) throws(ValueWalkError) in
                 try Value.compare(arguments[1], arguments[0], walk: &walk)
             }
+            if arguments[0].has(.string), arguments[1].has(.string) {
+                try TextWidths.check(arguments[1].text, arguments[0].text, order: order, of: builtin.name)
+            }
             return Value(builtin == .maxBy ? order > 0 : order < 0)
         default: return try self.combine(sets: arguments, builtin)
         }

@@ -59,6 +59,15 @@ package struct TextWidths: BitwiseCopyable, Sendable {
         throw .mistake(Self.problem(of: operation, example: ", such as \"\(shown)\""))
     }
 
+    /// Throws if two strings spell numbers that are in the opposite order.
+    static func check(_ left: Bytes, _ right: Bytes, order: Int, of operation: String) throws(EvaluationError.Code) {
+        let (first, second): (UInt32, UInt32) = (TextWidths(left).bits, TextWidths(right).bits)
+        guard first != 0, second != 0, TextWidths(bits: first | second).areMixed,
+            let one = Double(left.string), let other = Double(right.string), one != other, (one < other) != (order < 0)
+        else { return }
+        throw .mistake(Self.problem(of: operation))
+    }
+
     package static func problem(of operation: String, example: String = "") -> String {
         "\(operation) compares strings that spell numbers of different lengths\(example); as strings, "
             + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
