@@ -30,6 +30,7 @@ SUMS = """(define-stream-processor sums
   :sink (distributed-path (param "out") :format 'json)
   (process (lambda (_row) 0)
     (on-event (lambda (row) (let ((sum (+ (or state 0) (get row :id)))) (set-state sum) (emit {:id sum}))))))"""
+TRANSFER = '(update! (distributed-map "m") "paid" (lambda (n) (+ (or n 0) 100)))'
 COUNTER = """(define api-token "literal-hunter2")
 (define-distributed-actor counter :placement 'keyed :state (length api-token)
   (receive ((next reply-to) (! reply-to state) (become (inc state)))))"""
@@ -280,7 +281,7 @@ class BackupsOfALostCluster(WithBucket):
         self.start("--backup-to", self.location)
         self.feed(1)
         program = self.sums("out")
-        self.write("sums.fl", '(update! (distributed-map "m") "paid" (lambda (n) (+ (or n 0) 100)))' + SUMS)
+        self.write("sums.fl", TRANSFER + SUMS)
         self.weir("submit", *program)
         self.expect(lambda: self.files("out"), [1])
         self.weir("backup", "create")
@@ -314,27 +315,43 @@ class BackupsOfALostCluster(WithBucket):
         self.proxy.rule = lambda request: (404, b"") if request.path.endswith("/manifest") else None
         self.assertIn("is missing", self.weir(*restore, status=2).stderr)
 
-    def record(self):
-        """Backs up an actor and a stream, whose relative paths are resolved in the node's working directory."""
-        self.start("--backup-to", self.location)
+    def submit_relative(self, text):
+        """Submits a stream whose relative paths are resolved in the node's working directory."""
+        self.weir("submit", self.write("sums.fl", text), "-D", "in=input.jsonl", "-D", "out=cluster/out", "--checkpoint-interval", "3s")
+
+    def submit_actor_and_stream(self):
         self.weir("submit", self.write("counter.fl", COUNTER))
         self.assertEqual(json.loads(self.ask("/v1/actors/counter/a?wait=60s", "POST", '"next"')), 15)
-        self.weir("submit", self.write("sums.fl", SUMS), "-D", "in=input.jsonl", "-D", "out=cluster/out", "--checkpoint-interval", "3s")
-        self.expect(lambda: self.files("cluster/out"), [1, 3])
-        self.weir("backup", "create")
-        self.lose_cluster()
-        self.bucket.download_folder(self.prefix + "/", self.directory / "copy")
+        self.submit_relative(SUMS)
 
-    def test_a_recorded_backup_is_restored_from_another_prefix(self):
+    def upload(self, recorded, record):
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(self.directory)
         self.feed(1, 2)
-        if not RECORDED.exists() and harness.IS_FULL:
-            self.record()
-            subprocess.run(["tar", "-cJf", RECORDED, "--owner=0", "--group=0", "copy"], check=True)
-        with tarfile.open(RECORDED) as archive:
+        if not recorded.exists() and harness.IS_FULL:
+            self.start("--backup-to", self.location)
+            record()
+            self.expect(lambda: self.files("cluster/out"), [1, 3])
+            self.weir("backup", "create")
+            self.lose_cluster()
+            self.bucket.download_folder(self.prefix + "/", self.directory / "copy")
+            subprocess.run(["tar", "-cJf", recorded, "--owner=0", "--group=0", "copy"], check=True)
+        with tarfile.open(recorded) as archive:
             for member in filter(tarfile.TarInfo.isfile, archive):
                 self.bucket.put(member.name, archive.extractfile(member).read())
+
+    def test_a_recorded_backup_replays_its_calls(self):
+        self.upload(RECORDED.with_name("calls.tar.xz"), lambda: self.submit_relative(TRANSFER + SUMS))
+        self.feed(3)
+        self.start("--backup-to", self.bucket.url("copy"))
+
+        self.weir("backup", "restore", self.bucket.url("copy"))
+
+        self.expect(lambda: self.files("cluster/out"), [6])
+        self.assertEqual(json.loads(self.ask("/v1/maps/m/paid")), 100)
+
+    def test_a_recorded_backup_is_restored_from_another_prefix(self):
+        self.upload(RECORDED, self.submit_actor_and_stream)
         self.bucket.put("copy/other/backup-00000009/backup.json", "[" * 100_000)
         self.bucket.put("copy/other/backup-00000010/data.jsonl", "")
         location = self.bucket.url("copy")
