@@ -148,6 +148,9 @@ final class FollowedFiles: Sendable {
     /// Whether no file is known yet, from a scan or from an earlier run.
     var isNew: Bool { self.shared.withLock { $0.snapshot.number == 0 && $0.inputs.isEmpty } }
 
+    /// Whether no run has found a file; the entry without an inode only records the start of the stream.
+    var hasNoFile: Bool { self.shared.withLock { $0.inputs.isEmpty && $0.files.allSatisfy { $0.record.inode == 0 } } }
+
     var scanNumber: Int { self.shared.withLock { $0.snapshot.number } }
 
     /// Returns the latest snapshot, the named files, and the files that may have changed since the given scan.

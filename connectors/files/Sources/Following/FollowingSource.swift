@@ -47,7 +47,7 @@ struct FollowingSource: StreamSource, CapableSource {
     var sourceCapabilities: SourceCapabilities {
         .init {
             ($0.followsFiles, $0.logWarnings, $0.reportReplacements) = (true, self.logWarnings, self.reportReplacements)
-            $0.checkDiscovery = { () throws(ConnectorError) in try self.nodes?.check() }
+            $0.checkDiscovery = self.checkDiscovery
             $0.pace = { freshness, _ in
                 guard freshness == 0 else { return }
                 self.files.requestCompleteScan()
@@ -80,6 +80,13 @@ struct FollowingSource: StreamSource, CapableSource {
         if let splits = try self.nodes?.discover(all: true) { return splits }
         for pattern in self.patterns { try Self.checkDirectory(of: pattern) }
         return try self.files.discover(all: true)
+    }
+
+    private func checkDiscovery() throws(ConnectorError) {
+        try self.nodes?.check()
+        // If directories appear before any file does, they are probably the input.
+        guard self.isRecursive == nil, self.nodes?.isLocal != false, self.files.hasNoFile else { return }
+        try FileFinder.checkFollowed(self.patterns, isRecursive: nil, allowsPartial: true)
     }
 
     /// Returns only newly discovered splits, because the full list may be very large.
