@@ -262,6 +262,42 @@ class Files(harness.WithDirectory):
 
         self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["7 7"])
 
+    CASHIER = PAY + """(define-distributed-actor cashier :state 0
+                         (receive ((charge n) (pay n)) ((settle n to) (pay n) (! to n))
+                                  ((order n) (! (self) (charge n))) ((show to) (! to (get m :paid)))))
+                       (define a (spawn-actor 'cashier)) """
+
+    def test_a_transient_actor_does_not_repeat_its_writes(self):
+        text = self.CASHIER + """(! a (order 100)) (! a (charge 20))
+                                 (println (await (? a (settle 3)))) (await (? a show)) (println (await (? a show)))"""
+        self.interrupt(text)
+
+        self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["3", "123"])
+
+    def test_a_program_that_ends_does_not_resume_after_a_message_that_may_be_lost(self):
+        text = self.CASHIER + """(! a (charge 1)) (await (? a show)) (put! m :sent true) (println "sent")
+                                 (dequeue! (distributed-queue "empty") {:wait 600000})"""
+        (self.folder / "job.fl").write_text(text)
+        with subprocess.Popen([harness.WEIR, "run", "job.fl", "--state", "state"], cwd=self.folder, stdout=subprocess.PIPE) as first:
+            first.stdout.readline()
+            first.kill()
+
+        self.assertIn("may or may not have made its writes", self.run_once(text, "--state", "state").stderr)
+
+    def test_a_directory_that_appears_before_the_first_file_stops_the_stream(self):
+        (self.folder / "logs").mkdir()
+        (self.folder / "day").mkdir()
+        (self.folder / "day/a.txt").write_text("one\n")
+        (self.folder / "job.fl").write_text("""(define-stream-processor job :source (distributed-files "logs/*" :follow true)
+                                                 :sink (stdout))""")
+        stream = serving.Running(harness.WEIR, self.folder, self.folder / "job.fl", "--state", "state", "--checkpoint-interval", "100ms")
+        self.addCleanup(stream.stop)
+        serving.eventually(lambda: list(self.folder.glob("state/job/*/manifest")), "the stream has started")
+
+        (self.folder / "day").rename(self.folder / "logs/day")
+
+        self.assertEqual(stream.process.wait(timeout=60), 1)
+
     def test_a_followed_source_has_the_format_of_its_job(self):
         (self.folder / "in.csv").write_text('\nn;m\n"1\n";x\n\n;\n2;y\n')
         (self.folder / "in.jsonl").write_text('{"n": 1}\n{"n": 2}')

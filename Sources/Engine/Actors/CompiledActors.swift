@@ -9,6 +9,9 @@ package final class CompiledActors: Sendable {
     /// Steps refer to a type by its index here.
     package let types: [ActorType]
 
+    /// The names of the messages that a run must not send again to the transient actors that replace earlier ones.
+    package let lastingMessages: Set<String>
+
     /// The names of the invariants in order of definition.
     package let invariants: [String]
     package let supervisors: [ActorSupervisor]
@@ -46,6 +49,7 @@ package final class CompiledActors: Sendable {
         var supervisors: [ActorSupervisor] = []
         var judges: [FunctionIndex?] = []
         var tasks = CompiledTasks()
+        var lasting = LastingMessages()
         for definition in definitions {
             if case .functions = definition.role { try compiler.add(named: definition.values) }
         }
@@ -57,6 +61,7 @@ package final class CompiledActors: Sendable {
             switch definition.role {
             case .actor(let type, let initial, let receive, let upgrade):
                 types.append(type)
+                lasting.add(type, receive: receive)
                 let takesVersion =
                     if case .function(let closure)? = upgrade { closure.lambda.parameters.count == 2 } else { false }
                 functions.append(
@@ -87,6 +92,7 @@ package final class CompiledActors: Sendable {
         }
         self.invariants = invariants.map(\.name)
         self.types = types
+        self.lastingMessages = lasting.names
         self.tasks = tasks
         self.taskType = types.firstIndex(of: .task)
         self.supervisors = supervisors

@@ -27,9 +27,7 @@ struct ReceiveClauses: Sendable {
             return
         }
         for clause in clauses {
-            var pattern = clause.pattern
-            while case .guarded(let inner, _) = pattern { pattern = inner }
-            guard case .message(let name, let arguments) = pattern else { continue }
+            guard let (name, arguments) = clause.message else { continue }
             let variables = arguments.map { if case .binding(let variable) = $0 { variable } else { Variable?.none } }
             let replies =
                 variables.last.flatMap(\.self).map { $0.name == "reply-to" || Self.sends(to: $0, in: clause.body) }
@@ -81,6 +79,16 @@ struct ReceiveClauses: Sendable {
         var seen: Set<String> = []
         let texts = clauses.map(\.text).filter { seen.insert($0).inserted }
         return texts.prefix(self.listedLimit).joined(separator: ", ") + (texts.count > self.listedLimit ? ", …" : "")
+    }
+}
+
+extension MatchClause {
+    /// The name and the arguments of the message that the clause receives, if its pattern has a name.
+    var message: (name: String, arguments: [Pattern])? {
+        var pattern: Pattern = self.pattern
+        while case .guarded(let inner, _) = pattern { pattern = inner }
+        guard case .message(let name, let arguments) = pattern else { return nil }
+        return (name, arguments)
     }
 }
 

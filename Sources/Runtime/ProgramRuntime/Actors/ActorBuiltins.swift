@@ -29,7 +29,7 @@ struct ActorBuiltins {
     var requests = PendingActorRequests()
 
     /// The journaled requests to transient actors whose replies have not been taken.
-    private var transientRequests: Set<Int64> = []
+    private var transientRequests: [Int64: (transience: CallJournal.Transience, wasSent: Bool)] = [:]
 
     /// The interfaces to the actors in this process.
     ///
@@ -115,8 +115,13 @@ struct ActorBuiltins {
 
     // MARK: Actors
 
+    func transience(of builtin: Builtin, _ arguments: [Value]) -> CallJournal.Transience? {
+        guard self.journal.isOn, self.isTransient(builtin, arguments) else { return nil }
+        return builtin != .spawnActor && self.context.actors.lasts(arguments[1]) ? .lasting : .lost
+    }
+
     /// Returns whether a call creates one of the program's transient actors, or sends a message to one.
-    func isTransient(_ builtin: Builtin, _ arguments: [Value]) -> Bool {
+    private func isTransient(_ builtin: Builtin, _ arguments: [Value]) -> Bool {
         guard builtin == .spawnActor || builtin == .send || builtin == .ask else { return false }
         let names: [String] = self.context.actors.types.filter { !$0.isDurable }.map(\.name)
         guard builtin != .spawnActor else { return arguments[0].isText && names.contains(arguments[0].text.string) }
@@ -273,8 +278,9 @@ struct ActorBuiltins {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        let isTransient: Bool = self.journal.isOn && self.isTransient(.ask, arguments)
-        let value = try self.journal.performOnce(.ask, arguments, isTransient: isTransient, at: range, in: &arena) {
+        let transience: CallJournal.Transience? = self.transience(of: .ask, arguments)
+        var wasSent: Bool = false
+        let value = try self.journal.performOnce(.ask, arguments, transience: transience, at: range, in: &arena) {
             arena throws(EvaluationError) in
             let request = self.requests.makeNext(self.context.options.entropy)
             let message = try ActorMessage(
@@ -287,11 +293,12 @@ struct ActorBuiltins {
             )
             guard let value = request.value(in: &arena) else { throw arena.limitError(at: range) }
             try self.send(message, asking: (request, value), at: range)
+            wasSent = true
             return value
         }
         if let request = ActorRequest(value) {
             self.requests.open(request)
-            if isTransient { self.transientRequests.insert(request.number) }
+            if let transience { self.transientRequests[request.number] = (transience, wasSent) }
         }
         return value
     }
@@ -314,14 +321,16 @@ struct ActorBuiltins {
         to request: ActorRequest,
         at range: SourceRange
     ) throws(EvaluationError) -> CallNote.Outcome {
-        let isTransient: Bool = self.transientRequests.remove(request.number) != nil
-        let call = self.journal.fingerprint(of: .await, [Value(request.number)], isTransient: isTransient, at: range)
+        let asked = self.transientRequests.removeValue(forKey: request.number)
+        let transience: CallJournal.Transience? = asked?.transience == .lost ? .lost : nil
+        let call = self.journal.fingerprint(of: .await, [Value(request.number)], transience: transience, at: range)
         if let call, let known = try self.journal.recall(call, at: range) {
             self.requests.close(request, with: known)
             return known
         }
+        if asked?.wasSent == false { try self.journal.checkActorsHaveSurvived(at: range) }
         // The reply has usually arrived before the program waits for it.
-        if let reply = self.localActors.last?.takeReply(to: request) {
+        if call == nil, let reply = self.localActors.last?.takeReply(to: request) {
             self.requests.close(request, with: CallNote.Outcome(reply))
             return CallNote.Outcome(reply)
         }
@@ -329,10 +338,15 @@ struct ActorBuiltins {
         let outcome = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
             let (reply, hasRow) = try client.reply(to: request, by: calls) { context.noteLongWait() }
             let outcome = CallNote.Outcome(reply)
-            guard hasRow else { return outcome }
+            guard hasRow || asked?.transience == .lasting else { return outcome }
             // After a restart, the program finds the reply either in the store or in the journal.
             let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
-            try client.writer.post([.remove(request.replyKey)], noting: notes, isUrgent: false, by: calls)
+            try client.writer.post(
+                hasRow ? [.remove(request.replyKey)] : [],
+                noting: notes,
+                isUrgent: !hasRow,
+                by: calls
+            )
             return outcome
         }
         self.requests.close(request, with: outcome)

@@ -24,6 +24,7 @@ final class ProgramActors: Sendable {
         /// The system that runs the actors in this process, or nil if a cluster runs them.
         var system: ActorSystem?
         var types: [ActorType] = []
+        var lastingMessages: Set<String> = []
 
         /// The types whose failures the program has chosen to handle.
         var supervised: Set<String> = []
@@ -53,6 +54,13 @@ final class ProgramActors: Sendable {
     }
 
     var types: [ActorType] { self.running.withLock { $0.types } }
+
+    /// Returns whether the effect of a message to a transient actor outlasts that actor.
+    func lasts(_ message: Value) -> Bool {
+        guard message.has(.list), message.count > 0, message.elements[0].has(.symbol) else { return false }
+        let name: String = message.elements[0].text.string
+        return self.running.withLock { $0.lastingMessages.contains(name) }
+    }
 
     /// Takes over the types that an earlier entry of a prompt has deployed.
     func adopt(_ types: [ActorType]) { self.running.withLock { $0.types = types } }
@@ -87,7 +95,7 @@ final class ProgramActors: Sendable {
         )
         let client = try self.client(in: context)
         let system = self.running.withLock { running in
-            running.types = actors.types
+            (running.types, running.lastingMessages) = (actors.types, actors.lastingMessages)
             running.supervised = Set(
                 actors.supervisors.flatMap(\.children) + actors.types.filter { $0.supervisor != nil }.map(\.name)
             )

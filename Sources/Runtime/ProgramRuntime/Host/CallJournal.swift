@@ -3,6 +3,7 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 internal import JobExecution
+internal import JobPlan
 internal import Locks
 internal import Platform
 
@@ -13,6 +14,15 @@ internal import Platform
 ///
 /// Isolation: the thread of the program.
 final class CallJournal {
+    /// How a call to a transient actor is treated by a run whose actors are new.
+    enum Transience {
+        /// The call is made again, because its effect was lost with the actor.
+        case lost
+
+        /// The call is replayed, because the actor has passed its effect on.
+        case lasting
+    }
+
     private let context: ProgramContext
     private let handles: ProgramHandles
 
@@ -110,14 +120,19 @@ final class CallJournal {
     func fingerprint(
         of builtin: Builtin,
         _ arguments: [Value],
-        isTransient: Bool = false,
+        transience: Transience? = nil,
         at range: SourceRange
     ) -> CallFingerprint? {
         guard self.isOn else { return nil }
+        let isTransient: Bool = transience == .lost
         let kind: CallFingerprint.Kind =
             isTransient ? .transient : self.transactionNotes != nil ? .inTransaction : CallFingerprint.Kind(builtin)
         let data: DataReference? = arguments.first.flatMap(self.handles.dataReference)
-        let call = CallFingerprint(builtin, arguments, on: data, as: kind, at: range)
+        var call = CallFingerprint(builtin, arguments, on: data, as: kind, at: range)
+        // An actor that is spawned again has another address.
+        if transience == .lasting {
+            call.content = CallFingerprint(builtin, Array(arguments.dropFirst()), on: nil, as: kind, at: range).content
+        }
         // The journals of 0.6.0 do not mark the calls to transient actors, and have no proposals.
         let isSkipped: Bool = isTransient && !self.recordsTransientCalls
         guard isSkipped || builtin == .raftPropose else { return call }
@@ -134,15 +149,20 @@ final class CallJournal {
     func performOnce(
         _ builtin: Builtin,
         _ arguments: [Value],
-        isTransient: Bool = false,
+        transience: Transience? = nil,
         at range: SourceRange,
         in arena: inout Arena,
         _ body: (inout Arena) throws(EvaluationError) -> Value
     ) throws(EvaluationError) -> Value {
-        guard let call = self.fingerprint(of: builtin, arguments, isTransient: isTransient, at: range) else {
+        guard let call = self.fingerprint(of: builtin, arguments, transience: transience, at: range) else {
             return try body(&arena)
         }
         if let outcome = try self.recall(call, at: range) {
+            // A program that only does its work and ends may have been interrupted while the message was waiting.
+            let program: Program = self.context.program
+            if transience == .lasting, builtin == .send, !program.definesStream, !program.definesTasks {
+                try self.checkActorsHaveSurvived(at: range)
+            }
             return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
                 try outcome.value(arguments, in: &arena)
             }
@@ -151,7 +171,7 @@ final class CallJournal {
         defer { self.call = nil }
         do throws(EvaluationError) {
             let value = try body(&arena)
-            try self.note(CallNote.Outcome(value), at: range)
+            try self.note(CallNote.Outcome(value), isUrgent: transience == .lasting, at: range)
             return value
         } catch {
             if error.code != .cancelled { try self.note(.failure(error.code), at: range) }
@@ -186,6 +206,18 @@ final class CallJournal {
         throw deviation
     }
 
+    /// Throws if a replayed message with a lasting effect may have been lost with its transient actor.
+    func checkActorsHaveSurvived(at range: SourceRange) throws(EvaluationError) {
+        guard !self.recordsTransientCalls else { return }
+        let message: String =
+            "cannot resume the program: the earlier run sent this message to a transient actor, and may or may not "
+            + "have made its writes; repeat all operations with --allow-duplicates, and give the actor :durable true "
+            + "so that later runs can resume"
+        let deviation = EvaluationError(.host(message: message), at: range)
+        self.deviation = deviation
+        throw deviation
+    }
+
     /// Returns the journal entries that record the given value as the result of the current call.
     func notes(for value: Value) -> [[UInt8]] {
         guard let call = self.call else { return [] }
@@ -197,6 +229,7 @@ final class CallJournal {
     func note(
         _ outcome: @autoclosure () -> CallNote.Outcome,
         after earlier: [[UInt8]] = [],
+        isUrgent: Bool = false,
         at range: SourceRange
     ) throws(EvaluationError) {
         guard let call = self.call.take() else { return }
@@ -208,7 +241,7 @@ final class CallJournal {
             self.transactionNoteBytes += note.count
             return
         }
-        try self.post(earlier + [note], isUrgent: false, at: range)
+        try self.post(earlier + [note], isUrgent: isUrgent, at: range)
     }
 
     private func post(_ notes: [[UInt8]], isUrgent: Bool, at range: SourceRange) throws(EvaluationError) {

@@ -56,8 +56,8 @@ struct ProgramHost: ~Copyable, MachineHost {
         guard builtin.journaling == .host, self.journal.isOn else {
             return try self.dispatch(builtin, arguments, at: range, in: &arena)
         }
-        let (journal, isTransient) = (self.journal, self.actors.isTransient(builtin, arguments))
-        return try journal.performOnce(builtin, arguments, isTransient: isTransient, at: range, in: &arena) {
+        let (journal, transience) = (self.journal, self.actors.transience(of: builtin, arguments))
+        return try journal.performOnce(builtin, arguments, transience: transience, at: range, in: &arena) {
             arena throws(EvaluationError) in
             try self.dispatch(builtin, arguments, at: range, in: &arena)
         }

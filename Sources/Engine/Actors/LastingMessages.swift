@@ -1,0 +1,83 @@
+internal import FluentSyntax
+internal import JobPlan
+
+/// The search for the messages to transient actors whose effect outlasts those actors, and would add up if repeated.
+struct LastingMessages {
+    /// What the clauses for one message do, with the functions that they call.
+    private struct Summary {
+        var lasts: Bool = false
+
+        /// Whether they start an activity that ends with the actor, and must be started again.
+        var startsActivity: Bool = false
+
+        /// The symbols that they contain, which include the names of the messages that they send.
+        var symbols: Set<String> = []
+
+        mutating func add(_ builtin: Builtin) {
+            switch builtin {
+            case .sendAfter, .spawnActor: self.startsActivity = true
+            case .putEntry, .removeEntry, .addMember: break
+            case .httpPost, .httpRequest, .remoteCall: self.lasts = true
+            default:
+                switch builtin.handler {
+                case .store, .transaction: self.lasts = self.lasts || builtin.effects.contains(.writes)
+                default: break
+                }
+            }
+        }
+
+        mutating func add(_ constant: Constant) {
+            switch constant {
+            case .builtin(let builtin): self.add(builtin)
+            case .symbol(let name): self.symbols.insert(name)
+            case .list(let elements): for element in elements.prefix(1) { self.add(element) }
+            default: break
+            }
+        }
+
+        mutating func add(_ body: Expression, globals: [String: Constant]) {
+            var (waiting, seen): ([Expression], Set<String>) = ([body], [])
+            while let next = waiting.popLast() {
+                _ = next.containsAny { expression in
+                    switch expression.kind {
+                    case .builtin(let builtin, _): self.add(builtin)
+                    case .constant(let constant): self.add(constant)
+                    case .global(let name) where seen.insert(name).inserted:
+                        waiting += (globals[name]?.closures ?? []).map(\.lambda.body)
+                    default: break
+                    }
+                    return false
+                }
+            }
+        }
+    }
+
+    private var summaries: [String: Summary] = [:]
+
+    mutating func add(_ type: ActorType, receive: Constant) {
+        guard case .function(let closure) = receive, case .match(_, let clauses) = closure.lambda.body.kind else {
+            return
+        }
+        for clause in clauses {
+            guard let name = clause.message?.name else { continue }
+            if type.isDurable {
+                self.summaries[name, default: Summary()].lasts = true
+            } else {
+                self.summaries[name, default: Summary()].add(clause.body, globals: closure.globals)
+            }
+        }
+    }
+
+    /// The messages that lead to a lasting effect, directly or through other messages, and start no activity.
+    var names: Set<String> { self.senders(of: \.lasts).subtracting(self.senders(of: \.startsActivity)) }
+
+    private func senders(of isWanted: (Summary) -> Bool) -> Set<String> {
+        var found: Set<String> = Set(self.summaries.filter { isWanted($0.value) }.keys)
+        var added: Set<String> = found
+        while !added.isEmpty {
+            added = Set(self.summaries.filter { !$0.value.symbols.isDisjoint(with: added) }.keys).subtracting(found)
+            found.formUnion(added)
+        }
+        return found
+    }
+}
