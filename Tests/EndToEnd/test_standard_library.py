@@ -84,7 +84,10 @@ class StandardLibrary(harness.WithDirectory):
 
     def test_max_by_fails_only_if_strings_and_their_numbers_are_in_opposite_orders(self):
         self.assertEqual(self.printed('(println (max-by str [1 10 "x"]) (min-by str [2024 1999]))'), ["x 1999"])
-        self.assertIn("parse-int", self.run_program("(println (max-by str [9 10]))").stderr)
+        self.assertIn("parse-int", self.run_program('(println (max-by str [" 9" " 10"]))').stderr)
+
+    def test_min_by_ignores_nil(self):
+        self.assertEqual(self.printed("(println (min-by first [[nil] [9] [nil] [10]]))"), ["[9]"])
 
     def test_a_huge_width_exceeds_the_memory_limit(self):
         self.assertIn("memory-limit", self.run_program('(println (pad-left "a" 9223372036854775807))').stderr)

@@ -24,19 +24,30 @@ extension Interpreter {
         }
     }
 
+    private static func best(
+        of elements: [ReferenceValue],
+        by keys: [ReferenceValue],
+        _ call: BuiltinCall
+    ) -> ReferenceValue? {
+        let known = zip(elements, keys).filter { if case .nil = $1 { false } else { true } }
+        return Self.sorted(known.map(\.0), by: known.map(\.1), isDescending: call.builtin == .maxBy).first
+    }
+
     /// Throws if a key and the best earlier one are strings whose numbers are in the opposite order.
     private static func checkOrder(
         of key: ReferenceValue,
         after earlier: [ReferenceValue],
         _ call: BuiltinCall
     ) throws(EvaluationError) {
-        let best = Self.sorted(earlier, by: earlier, isDescending: call.builtin == .maxBy).first
+        let best = Self.best(of: earlier, by: earlier, call)
         guard case .string(let left) = key, case .string(let right)? = best else { return }
         let (one, other) = (left.string, right.string)
-        guard
-            [one, other].allSatisfy({ $0.wholeMatch(of: /[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?/) != nil }),
-            let first = Double(one), let second = Double(other), first != second, (first < second) != (one < other)
-        else { return }
+        let numbers = [one, other].compactMap {
+            $0.wholeMatch(of: /[ \t]*([-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][-+]?[0-9]+)?)[ \t]*/).flatMap {
+                Double($0.1)
+            }
+        }
+        guard numbers.count == 2, numbers[0] != numbers[1], (numbers[0] < numbers[1]) != (one < other) else { return }
         let message =
             "\(call.builtin.name) compares strings that spell numbers of different lengths; as strings, "
             + "\"9\" is greater than \"10\"; convert them with parse-float or parse-int first"
@@ -139,7 +150,7 @@ extension Interpreter {
         case .takeWhile: return .list(Array(elements.prefix(results.count)))
         case .dropWhile: return .list(Array(elements.dropFirst(results.count)))
         case .maxBy, .minBy:
-            return Self.sorted(elements, by: results, isDescending: call.builtin == .maxBy).first ?? .nil
+            return Self.best(of: elements, by: results, call) ?? elements.first ?? .nil
         default:
             let starts: [Int] = elements.indices.filter { $0 == 0 || !results[$0].isSame(as: results[$0 - 1], .value) }
             return .list(zip(starts, starts.dropFirst() + [elements.count]).map { .list(Array(elements[$0..<$1])) })

@@ -11,6 +11,7 @@ extension Workspace {
         case .partitionBy: return try self.partition(arguments[1].elements, by: arguments[0].elements)
         case .maxBy, .minBy:
             // The compiled loop asks whether the second key is better than the first.
+            if arguments[0].has(.nil) || arguments[1].has(.nil) { return Value(!arguments[1].has(.nil)) }
             let order: Int = try self.walk(builtin) { (walk) throws(ValueWalkError) in
                 try Value.compare(arguments[1], arguments[0], walk: &walk)
             }

@@ -63,7 +63,8 @@ package struct TextWidths: BitwiseCopyable, Sendable {
     static func check(_ left: Bytes, _ right: Bytes, order: Int, of operation: String) throws(EvaluationError.Code) {
         let (first, second): (UInt32, UInt32) = (TextWidths(left).bits, TextWidths(right).bits)
         guard first != 0, second != 0, TextWidths(bits: first | second).areMixed,
-            let one = Double(left.string), let other = Double(right.string), one != other, (one < other) != (order < 0)
+            let one = Double(left.string.filter { !$0.isWhitespace }),
+            let other = Double(right.string.filter { !$0.isWhitespace }), one != other, (one < other) != (order < 0)
         else { return }
         throw .mistake(Self.problem(of: operation))
     }
