@@ -124,6 +124,7 @@ extension FileTracker {
         }
         if match == .full {
             guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }
+            if candidate.isMatched, !isSameFile, !isRotated, self.isCoincidence(record, file, disk) { return false }
         } else {
             let isKnownCopy =
                 self.untracked[file.id].map { $0.original == index && $0.file.stamp == file.stamp } == true
@@ -147,6 +148,13 @@ extension FileTracker {
         }
         self.watch(index, scan)
         return true
+    }
+
+    /// Returns whether a file with another name only happens to start with the few lines of a deleted one.
+    private func isCoincidence(_ record: FileRecord, _ file: DiskFile, _ disk: some FileInspector) -> Bool {
+        record.length < Self.distinctiveLength && file.stamp != record.stamp
+            && PathParts(file.path).name != PathParts(record.location).name && file.path != record.path
+            && disk.file(at: record.home) == nil
     }
 
     /// Returns whether a fingerprint match is reliable.

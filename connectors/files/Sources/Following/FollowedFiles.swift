@@ -19,6 +19,9 @@ final class FollowedFiles: Sendable {
 
         /// The monotonic time of the last scan whose files have all been admitted or rejected.
         var settledAt: Int64?
+
+        /// Whether a file has been found that may still become a split.
+        var hasWaitingFile: Bool = false
     }
 
     struct Clock: Sendable {
@@ -350,6 +353,7 @@ final class FollowedFiles: Sendable {
             let emptyScan = hasEmpty ? number : shared.snapshot.emptyScan
             shared.snapshot = Snapshot(fileCount: files.count, held: held, number: number)
             (shared.snapshot.emptyScan, shared.snapshot.settledAt) = (emptyScan, settledAt)
+            shared.snapshot.hasWaitingFile = !scanner.unsettled.isEmpty
             shared.failure = failure
         }
     }

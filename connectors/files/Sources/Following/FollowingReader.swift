@@ -450,7 +450,7 @@ final class FollowingReader: FileStreamReader {
     /// Otherwise an idle timeout could expire between two scans while the file is still growing.
     func advance(of split: Int) -> SplitAdvance {
         let isConfirmed = self.isRetired(split) || self.splits[split].activeScan < self.snapshot.number
-        return isConfirmed && self.endPosition(of: split) != nil ? .caughtUp : .reading
+        return isConfirmed && !self.snapshot.hasWaitingFile && self.endPosition(of: split) != nil ? .caughtUp : .reading
     }
 
     /// Does nothing, because files have no consumer offsets to publish.
