@@ -274,6 +274,31 @@ class Files(harness.WithDirectory):
 
         self.assertEqual(self.succeed(text + self.FOLLOWER, *self.RESUME), ["3", "123"])
 
+    def test_a_transient_actor_stores_no_part_of_its_state(self):
+        text = self.PAY + """(define bell (distributed-queue "bell")) (define-distributed-actor till :state 0
+                               (receive ((add n) (become (+ state n))) ((flush) (pay state) (become 0))
+                                        ((save to) (put! m :left state) (! to state)) ((ring) (enqueue! bell 1))))
+                             (define a (spawn-actor 'till)) (! a (add 5)) (! a flush) (await (? a save))
+                             (send-after "1 ms" a ring) (dequeue! bell {:wait 600000}) (put! m :sent true) """
+        self.interrupt(text)
+
+        printed = self.succeed(text + "(println (await (? a save)) (get m :paid))" + self.FOLLOWER, *self.RESUME)
+
+        self.assertEqual(printed, ["0 5"])
+
+    def test_a_new_file_is_read_although_it_starts_like_another(self):
+        text = """(define-stream-processor job :source (distributed-files "*.txt" :format 'text :follow true) :sink (stdout))"""
+
+        def arrive(name, content):
+            (self.folder / "draft").write_text(content)
+            (self.folder / "mon.txt").unlink(missing_ok=True)
+            (self.folder / "draft").rename(self.folder / name)
+            return self.succeed(text, *self.RESUME)
+
+        printed = [arrive("mon.txt", "apple\n"), arrive("tue.txt", "apple\npear\n"), arrive("wed.txt", "apple\npear\n")]
+
+        self.assertEqual(printed, [["apple"], ["apple", "pear"], ["apple", "pear"]])
+
     def test_a_program_that_ends_does_not_resume_after_a_message_that_may_be_lost(self):
         text = self.CASHIER + """(! a (charge 1)) (await (? a show)) (put! m :sent true) (println "sent")
                                  (dequeue! (distributed-queue "empty") {:wait 600000})"""

@@ -49,7 +49,6 @@ package final class CompiledActors: Sendable {
         var supervisors: [ActorSupervisor] = []
         var judges: [FunctionIndex?] = []
         var tasks = CompiledTasks()
-        var lasting = LastingMessages()
         for definition in definitions {
             if case .functions = definition.role { try compiler.add(named: definition.values) }
         }
@@ -61,7 +60,6 @@ package final class CompiledActors: Sendable {
             switch definition.role {
             case .actor(let type, let initial, let receive, let upgrade):
                 types.append(type)
-                lasting.add(type, receive: receive)
                 let takesVersion =
                     if case .function(let closure)? = upgrade { closure.lambda.parameters.count == 2 } else { false }
                 functions.append(
@@ -91,8 +89,7 @@ package final class CompiledActors: Sendable {
             try compiler.add(function: invariant.condition, argumentCount: 0, at: invariant.range)
         }
         self.invariants = invariants.map(\.name)
-        self.types = types
-        self.lastingMessages = lasting.names
+        (self.types, self.lastingMessages) = (types, LastingMessages(definitions).names)
         self.tasks = tasks
         self.taskType = types.firstIndex(of: .task)
         self.supervisors = supervisors

@@ -1,11 +1,14 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// The search for the messages to transient actors whose effect outlasts those actors, and would add up if repeated.
+/// The search for the messages to transient actors whose effect outlasts those actors.
 struct LastingMessages {
     /// What the clauses for one message do, with the functions that they call.
     private struct Summary {
         var lasts: Bool = false
+
+        /// The types whose state they change.
+        var changed: Set<String> = []
 
         /// Whether they start an activity that ends with the actor, and must be started again.
         var startsActivity: Bool = false
@@ -13,10 +16,13 @@ struct LastingMessages {
         /// The symbols that they contain, which include the names of the messages that they send.
         var symbols: Set<String> = []
 
-        mutating func add(_ builtin: Builtin) {
+        /// The types that receive the message.
+        var receivers: Set<String> = []
+
+        mutating func add(_ builtin: Builtin, in type: String) {
             switch builtin {
+            case .become: self.changed.insert(type)
             case .sendAfter, .spawnActor: self.startsActivity = true
-            case .putEntry, .removeEntry, .addMember: break
             case .httpPost, .httpRequest, .remoteCall: self.lasts = true
             default:
                 switch builtin.handler {
@@ -26,22 +32,23 @@ struct LastingMessages {
             }
         }
 
-        mutating func add(_ constant: Constant) {
+        mutating func add(_ constant: Constant, in type: String) {
             switch constant {
-            case .builtin(let builtin): self.add(builtin)
+            case .builtin(let builtin): self.add(builtin, in: type)
             case .symbol(let name): self.symbols.insert(name)
-            case .list(let elements): for element in elements.prefix(1) { self.add(element) }
+            case .list(let elements): for element in elements.prefix(1) { self.add(element, in: type) }
             default: break
             }
         }
 
-        mutating func add(_ body: Expression, globals: [String: Constant]) {
+        mutating func add(_ body: Expression, globals: [String: Constant], in type: String) {
+            self.receivers.insert(type)
             var (waiting, seen): ([Expression], Set<String>) = ([body], [])
             while let next = waiting.popLast() {
                 _ = next.containsAny { expression in
                     switch expression.kind {
-                    case .builtin(let builtin, _): self.add(builtin)
-                    case .constant(let constant): self.add(constant)
+                    case .builtin(let builtin, _): self.add(builtin, in: type)
+                    case .constant(let constant): self.add(constant, in: type)
                     case .global(let name) where seen.insert(name).inserted:
                         waiting += (globals[name]?.closures ?? []).map(\.lambda.body)
                     default: break
@@ -54,7 +61,13 @@ struct LastingMessages {
 
     private var summaries: [String: Summary] = [:]
 
-    mutating func add(_ type: ActorType, receive: Constant) {
+    init(_ definitions: [ActorDefinition]) {
+        for definition in definitions {
+            if case .actor(let type, _, let receive, _) = definition.role { self.add(type, receive: receive) }
+        }
+    }
+
+    private mutating func add(_ type: ActorType, receive: Constant) {
         guard case .function(let closure) = receive, case .match(_, let clauses) = closure.lambda.body.kind else {
             return
         }
@@ -63,13 +76,21 @@ struct LastingMessages {
             if type.isDurable {
                 self.summaries[name, default: Summary()].lasts = true
             } else {
-                self.summaries[name, default: Summary()].add(clause.body, globals: closure.globals)
+                self.summaries[name, default: Summary()].add(clause.body, globals: closure.globals, in: type.name)
             }
         }
     }
 
     /// The messages that lead to a lasting effect, directly or through other messages, and start no activity.
-    var names: Set<String> { self.senders(of: \.lasts).subtracting(self.senders(of: \.startsActivity)) }
+    ///
+    /// If one of them changes the state of a type, its other messages would rebuild only a part of that state, and are
+    /// included too.
+    var names: Set<String> {
+        let starting: Set<String> = self.senders(of: \.startsActivity)
+        let lasting: Set<String> = self.senders(of: \.lasts).subtracting(starting)
+        let types: Set<String> = Set(lasting.flatMap { self.summaries[$0]?.changed ?? [] })
+        return self.senders { $0.lasts || !$0.receivers.isDisjoint(with: types) }.subtracting(starting)
+    }
 
     private func senders(of isWanted: (Summary) -> Bool) -> Set<String> {
         var found: Set<String> = Set(self.summaries.filter { isWanted($0.value) }.keys)

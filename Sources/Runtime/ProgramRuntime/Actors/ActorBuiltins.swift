@@ -117,16 +117,19 @@ struct ActorBuiltins {
 
     func transience(of builtin: Builtin, _ arguments: [Value]) -> CallJournal.Transience? {
         guard self.journal.isOn, self.isTransient(builtin, arguments) else { return nil }
-        return builtin != .spawnActor && self.context.actors.lasts(arguments[1]) ? .lasting : .lost
+        return builtin != .spawnActor && self.context.actors.lasts(arguments[arguments.count - 1]) ? .lasting : .lost
     }
 
     /// Returns whether a call creates one of the program's transient actors, or sends a message to one.
     private func isTransient(_ builtin: Builtin, _ arguments: [Value]) -> Bool {
-        guard builtin == .spawnActor || builtin == .send || builtin == .ask else { return false }
-        let names: [String] = self.context.actors.types.filter { !$0.isDurable }.map(\.name)
+        let isTimer: Bool = builtin == .sendAfter
+        guard builtin == .spawnActor || builtin == .send || builtin == .ask || isTimer else { return false }
+        // A timer is in the store, so it reaches a new actor that has the same key.
+        let types: [ActorType] = self.context.actors.types.filter { !isTimer || $0.placement == .anywhere }
+        let names: [String] = types.filter { !$0.isDurable }.map(\.name)
         guard builtin != .spawnActor else { return arguments[0].isText && names.contains(arguments[0].text.string) }
         var buffer = ByteBuffer(capacity: 128)
-        guard !names.isEmpty, (try? ValueCodec.encode(arguments[0], into: &buffer)) != nil,
+        guard !names.isEmpty, (try? ValueCodec.encode(arguments[isTimer ? 1 : 0], into: &buffer)) != nil,
             let address = ActorAddress(encoding: buffer.bytes.array)
         else { return false }
         return address.program == self.context.actors.program && names.contains(address.type)

@@ -57,8 +57,9 @@ final class ProgramActors: Sendable {
 
     /// Returns whether the effect of a message to a transient actor outlasts that actor.
     func lasts(_ message: Value) -> Bool {
-        guard message.has(.list), message.count > 0, message.elements[0].has(.symbol) else { return false }
-        let name: String = message.elements[0].text.string
+        let head: Value = message.has(.list) && message.count > 0 ? message.elements[0] : message
+        guard head.has(.symbol) else { return false }
+        let name: String = head.text.string
         return self.running.withLock { $0.lastingMessages.contains(name) }
     }
 

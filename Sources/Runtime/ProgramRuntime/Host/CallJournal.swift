@@ -131,7 +131,7 @@ final class CallJournal {
         var call = CallFingerprint(builtin, arguments, on: data, as: kind, at: range)
         // An actor that is spawned again has another address.
         if transience == .lasting {
-            call.content = CallFingerprint(builtin, Array(arguments.dropFirst()), on: nil, as: kind, at: range).content
+            call.content = CallFingerprint(builtin, Array(arguments.suffix(1)), on: nil, as: kind, at: range).content
         }
         // The journals of 0.6.0 do not mark the calls to transient actors, and have no proposals.
         let isSkipped: Bool = isTransient && !self.recordsTransientCalls
@@ -160,7 +160,7 @@ final class CallJournal {
         if let outcome = try self.recall(call, at: range) {
             // A program that only does its work and ends may have been interrupted while the message was waiting.
             let program: Program = self.context.program
-            if transience == .lasting, builtin == .send, !program.definesStream, !program.definesTasks {
+            if transience == .lasting, builtin != .ask, !program.definesStream, !program.definesTasks {
                 try self.checkActorsHaveSurvived(at: range)
             }
             return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
