@@ -161,9 +161,10 @@ private struct CheckpointedReader {
                 sent.append(Array("\(sent.count)".utf8))
                 log.apply([.append(queue, sent[sent.count - 1], milliseconds: 0)])
             }
+            log.hasFaults = true
             for _ in 0..<30 { _ = try reader.step(takesCheckpoint: log.number(below: 3) == 0) }
 
-            log.interleave = {}
+            log.hasFaults = false
             while try reader.step(takesCheckpoint: true) {}
 
             let received = reader.records.compactMap(\.value) + taken

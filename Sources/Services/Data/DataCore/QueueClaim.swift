@@ -14,7 +14,7 @@ package enum QueueClaim {
         return self.key(of: queue).map { .set($0, writer.bytes, milliseconds: self.leaseMilliseconds) }
     }
 
-    fileprivate static func key(of queue: DataKey) -> DataKey? {
+    package static func key(of queue: DataKey) -> DataKey? {
         DataKey(KeySpace.queueClaims.rawValue, queue.space.utf8)
     }
 }

@@ -203,8 +203,19 @@ package struct QueueCursor: StoreCursor {
 
     package func claim(through position: UInt64) throws(StoreFailure) {
         _ = try self.progress()
-        guard let operation = QueueClaim.operation(on: self.queue, through: position) else { return }
-        try self.client.perform([operation])
+        guard let key = QueueClaim.key(of: self.queue),
+            let operation = QueueClaim.operation(on: self.queue, through: position)
+        else { return }
+        for _ in 0..<Self.conflictLimit {
+            // The condition keeps a delayed request from replacing a later claim.
+            let reads = [DataTransaction.Read(key, version: try self.client.row(key)?.version ?? 0)]
+            switch try self.client.commit(DataTransaction(reads: reads, operations: [operation])) {
+            case .done: return
+            case .conflict: continue
+            case let outcome: throw StoreClient.failure(outcome)
+            }
+        }
+        throw Self.contention
     }
 
     /// Claims a page, and reads it again, because another consumer may have taken an item before the claim.
