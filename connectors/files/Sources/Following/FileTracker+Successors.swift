@@ -124,7 +124,10 @@ extension FileTracker {
         }
         if match == .full {
             guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }
-            if candidate.isMatched, !isSameFile, !isRotated, self.isCoincidence(record, file, disk) { return false }
+            let isCompressedLog: Bool = isRotated && sample.kind != record.kind
+            if candidate.isMatched, !isSameFile, !isCompressedLog, self.isCoincidence(record, file, disk) {
+                return false
+            }
         } else {
             let isKnownCopy =
                 self.untracked[file.id].map { $0.original == index && $0.file.stamp == file.stamp } == true
