@@ -264,7 +264,8 @@ class Files(harness.WithDirectory):
 
     CASHIER = PAY + """(define-distributed-actor cashier :state 0
                          (receive ((charge n) (pay n)) ((settle n to) (pay n) (! to n))
-                                  ((order n) (! (self) (charge n))) ((show to) (! to (get m :paid)))))
+                                  ((order n) (! (self) (charge n)) (send-after "1 ms" (self) (idle))) ((idle) nil)
+                                  ((show to) (! to (get m :paid)))))
                        (define a (spawn-actor 'cashier)) """
 
     def test_a_transient_actor_does_not_repeat_its_writes(self):
@@ -295,19 +296,27 @@ class Files(harness.WithDirectory):
             (self.folder / "draft").rename(self.folder / name)
             return self.succeed(text, *self.RESUME)
 
-        printed = [arrive("mon.txt", "apple\n"), arrive("tue.txt", "apple\npear\n"), arrive("wed.txt", "apple\npear\n")]
+        printed = [arrive("mon.txt", "apple\n"), arrive("mon-2.txt", "apple\npear\n"), arrive("wed.txt", "apple\npear\n")]
 
         self.assertEqual(printed, [["apple"], ["apple", "pear"], ["apple", "pear"]])
 
-    def test_a_program_that_ends_does_not_resume_after_a_message_that_may_be_lost(self):
-        text = self.CASHIER + """(! a (charge 1)) (await (? a show)) (put! m :sent true) (println "sent")
-                                 (dequeue! (distributed-queue "empty") {:wait 600000})"""
+    def kill_and_run_again(self, calls):
+        text = self.CASHIER + calls + """(put! m :sent true) (println (get m :paid))
+          (dequeue! (distributed-queue "empty") {:wait 600000})"""
         (self.folder / "job.fl").write_text(text)
-        with subprocess.Popen([harness.WEIR, "run", "job.fl", "--state", "state"], cwd=self.folder, stdout=subprocess.PIPE) as first:
-            first.stdout.readline()
-            first.kill()
+        command = [harness.WEIR, "run", "job.fl", "--state", "state"]
+        lines = []
+        for _ in range(2):
+            with subprocess.Popen(command, cwd=self.folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as running:
+                lines.append(running.stdout.readline() or running.stderr.read())
+                running.kill()
+        return lines[1]
 
-        self.assertIn("may or may not have made its writes", self.run_once(text, "--state", "state").stderr)
+    def test_a_program_that_ends_does_not_resume_after_a_message_that_may_be_lost(self):
+        self.assertIn("may or may not have made its writes", self.kill_and_run_again("(! a (charge 1))"))
+
+    def test_a_reply_shows_that_no_earlier_message_was_lost(self):
+        self.assertEqual(self.kill_and_run_again("(! a (charge 1)) (await (? a show))"), "1\n")
 
     def test_a_directory_that_appears_before_the_first_file_stops_the_stream(self):
         (self.folder / "logs").mkdir()

@@ -9,8 +9,8 @@ package final class CompiledActors: Sendable {
     /// Steps refer to a type by its index here.
     package let types: [ActorType]
 
-    /// The names of the messages that a run must not send again to the transient actors that replace earlier ones.
-    package let lastingMessages: Set<String>
+    /// The messages that a run must not send again to the transient actors that replace earlier ones.
+    package let lastingMessages: LastingMessages
 
     /// The names of the invariants in order of definition.
     package let invariants: [String]
@@ -89,7 +89,7 @@ package final class CompiledActors: Sendable {
             try compiler.add(function: invariant.condition, argumentCount: 0, at: invariant.range)
         }
         self.invariants = invariants.map(\.name)
-        (self.types, self.lastingMessages) = (types, LastingMessages(definitions).names)
+        (self.types, self.lastingMessages) = (types, LastingMessages(definitions))
         self.tasks = tasks
         self.taskType = types.firstIndex(of: .task)
         self.supervisors = supervisors

@@ -2,7 +2,7 @@ internal import FluentSyntax
 internal import JobPlan
 
 /// The search for the messages to transient actors whose effect outlasts those actors.
-struct LastingMessages {
+package struct LastingMessages: Sendable {
     /// What the clauses for one message do, with the functions that they call.
     private struct Summary {
         var lasts: Bool = false
@@ -10,8 +10,7 @@ struct LastingMessages {
         /// The types whose state they change.
         var changed: Set<String> = []
 
-        /// Whether they start an activity that ends with the actor, and must be started again.
-        var startsActivity: Bool = false
+        var setsTimer: Bool = false
 
         /// The symbols that they contain, which include the names of the messages that they send.
         var symbols: Set<String> = []
@@ -22,7 +21,7 @@ struct LastingMessages {
         mutating func add(_ builtin: Builtin, in type: String) {
             switch builtin {
             case .become: self.changed.insert(type)
-            case .sendAfter, .spawnActor: self.startsActivity = true
+            case .sendAfter: self.setsTimer = true
             case .httpPost, .httpRequest, .remoteCall: self.lasts = true
             default:
                 switch builtin.handler {
@@ -61,10 +60,25 @@ struct LastingMessages {
 
     private var summaries: [String: Summary] = [:]
 
-    init(_ definitions: [ActorDefinition]) {
+    /// The messages that lead to a lasting effect, directly or through other messages.
+    ///
+    /// If one of them changes the state of a type, its other messages would rebuild only a part of that state, and are
+    /// included too. Messages that lead to a repeating timer are excluded, because that timer must be started again.
+    package private(set) var names: Set<String> = []
+
+    /// The messages that lead to no change of a state and to no timer.
+    package private(set) var queries: Set<String> = []
+
+    package init(_ definitions: [ActorDefinition]) {
         for definition in definitions {
             if case .actor(let type, _, let receive, _) = definition.role { self.add(type, receive: receive) }
         }
+        let repeating: Set<String> = Set(self.summaries.keys.filter(self.isRepeatingTimer))
+        let starting: Set<String> = self.senders { !$0.symbols.isDisjoint(with: repeating) }
+        let lasting: Set<String> = self.senders(of: \.lasts).subtracting(starting)
+        let types: Set<String> = Set(lasting.flatMap { self.summaries[$0]?.changed ?? [] })
+        self.names = self.senders { $0.lasts || !$0.receivers.isDisjoint(with: types) }.subtracting(starting)
+        self.queries = Set(self.summaries.keys).subtracting(self.senders { $0.setsTimer || !$0.changed.isEmpty })
     }
 
     private mutating func add(_ type: ActorType, receive: Constant) {
@@ -81,15 +95,8 @@ struct LastingMessages {
         }
     }
 
-    /// The messages that lead to a lasting effect, directly or through other messages, and start no activity.
-    ///
-    /// If one of them changes the state of a type, its other messages would rebuild only a part of that state, and are
-    /// included too.
-    var names: Set<String> {
-        let starting: Set<String> = self.senders(of: \.startsActivity)
-        let lasting: Set<String> = self.senders(of: \.lasts).subtracting(starting)
-        let types: Set<String> = Set(lasting.flatMap { self.summaries[$0]?.changed ?? [] })
-        return self.senders { $0.lasts || !$0.receivers.isDisjoint(with: types) }.subtracting(starting)
+    private func isRepeatingTimer(_ name: String) -> Bool {
+        self.summaries[name]?.setsTimer == true && self.senders { $0.symbols.contains(name) }.contains(name)
     }
 
     private func senders(of isWanted: (Summary) -> Bool) -> Set<String> {

@@ -115,24 +115,27 @@ struct ActorBuiltins {
 
     // MARK: Actors
 
+    /// Returns nil unless a call creates one of the program's transient actors, or sends a message to one.
     func transience(of builtin: Builtin, _ arguments: [Value]) -> CallJournal.Transience? {
-        guard self.journal.isOn, self.isTransient(builtin, arguments) else { return nil }
-        return builtin != .spawnActor && self.context.actors.lasts(arguments[arguments.count - 1]) ? .lasting : .lost
-    }
-
-    /// Returns whether a call creates one of the program's transient actors, or sends a message to one.
-    private func isTransient(_ builtin: Builtin, _ arguments: [Value]) -> Bool {
         let isTimer: Bool = builtin == .sendAfter
-        guard builtin == .spawnActor || builtin == .send || builtin == .ask || isTimer else { return false }
+        guard self.journal.isOn, builtin == .spawnActor || builtin == .send || builtin == .ask || isTimer else {
+            return nil
+        }
         // A timer is in the store, so it reaches a new actor that has the same key.
         let types: [ActorType] = self.context.actors.types.filter { !isTimer || $0.placement == .anywhere }
         let names: [String] = types.filter { !$0.isDurable }.map(\.name)
-        guard builtin != .spawnActor else { return arguments[0].isText && names.contains(arguments[0].text.string) }
+        guard builtin != .spawnActor else {
+            return arguments[0].isText && names.contains(arguments[0].text.string) ? .lost : nil
+        }
         var buffer = ByteBuffer(capacity: 128)
         guard !names.isEmpty, (try? ValueCodec.encode(arguments[isTimer ? 1 : 0], into: &buffer)) != nil,
-            let address = ActorAddress(encoding: buffer.bytes.array)
-        else { return false }
-        return address.program == self.context.actors.program && names.contains(address.type)
+            let address = ActorAddress(encoding: buffer.bytes.array), address.program == self.context.actors.program,
+            names.contains(address.type)
+        else { return nil }
+        // Messages are ordered, so the recorded reply to a query shows that the earlier ones were processed.
+        let confirms: Bool = builtin == .ask && self.journal.unconfirmed[address] != nil
+        return self.context.actors.lasts(arguments[arguments.count - 1], orIsQuery: confirms)
+            ? .lasting(address) : .lost
     }
 
     private mutating func spawn(
@@ -327,6 +330,7 @@ struct ActorBuiltins {
         let asked = self.transientRequests.removeValue(forKey: request.number)
         let transience: CallJournal.Transience? = asked?.transience == .lost ? .lost : nil
         let call = self.journal.fingerprint(of: .await, [Value(request.number)], transience: transience, at: range)
+        if let receiver = asked?.transience.receiver { self.journal.unconfirmed[receiver] = nil }
         if let call, let known = try self.journal.recall(call, at: range) {
             self.requests.close(request, with: known)
             return known
@@ -341,7 +345,7 @@ struct ActorBuiltins {
         let outcome = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
             let (reply, hasRow) = try client.reply(to: request, by: calls) { context.noteLongWait() }
             let outcome = CallNote.Outcome(reply)
-            guard hasRow || asked?.transience == .lasting else { return outcome }
+            guard hasRow || asked?.transience.receiver != nil else { return outcome }
             // After a restart, the program finds the reply either in the store or in the journal.
             let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
             try client.writer.post(

@@ -24,7 +24,7 @@ final class ProgramActors: Sendable {
         /// The system that runs the actors in this process, or nil if a cluster runs them.
         var system: ActorSystem?
         var types: [ActorType] = []
-        var lastingMessages: Set<String> = []
+        var lastingMessages: LastingMessages = LastingMessages([])
 
         /// The types whose failures the program has chosen to handle.
         var supervised: Set<String> = []
@@ -55,12 +55,14 @@ final class ProgramActors: Sendable {
 
     var types: [ActorType] { self.running.withLock { $0.types } }
 
-    /// Returns whether the effect of a message to a transient actor outlasts that actor.
-    func lasts(_ message: Value) -> Bool {
+    /// Returns whether the effect of a message to a transient actor outlasts that actor, or else whether it is a query.
+    func lasts(_ message: Value, orIsQuery: Bool) -> Bool {
         let head: Value = message.has(.list) && message.count > 0 ? message.elements[0] : message
         guard head.has(.symbol) else { return false }
         let name: String = head.text.string
-        return self.running.withLock { $0.lastingMessages.contains(name) }
+        return self.running.withLock {
+            $0.lastingMessages.names.contains(name) || orIsQuery && $0.lastingMessages.queries.contains(name)
+        }
     }
 
     /// Takes over the types that an earlier entry of a prompt has deployed.

@@ -1,3 +1,4 @@
+internal import ActorsCore
 internal import DataCore
 internal import DataService
 internal import Engine
@@ -15,12 +16,14 @@ internal import Platform
 /// Isolation: the thread of the program.
 final class CallJournal {
     /// How a call to a transient actor is treated by a run whose actors are new.
-    enum Transience {
+    enum Transience: Equatable {
         /// The call is made again, because its effect was lost with the actor.
         case lost
 
         /// The call is replayed, because the actor has passed its effect on.
-        case lasting
+        case lasting(ActorAddress)
+
+        var receiver: ActorAddress? { if case .lasting(let address) = self { address } else { nil } }
     }
 
     private let context: ProgramContext
@@ -35,6 +38,10 @@ final class CallJournal {
 
     /// Whether transient actors can have outlasted the earlier runs, which holds only within one job of a cluster.
     private(set) var recordsTransientCalls: Bool = false
+
+    /// The transient actors that have not replied since their last lasting message, with its place if it was replayed.
+    var unconfirmed: [ActorAddress: SourceRange?] = [:]
+    private var hasDoubt: Bool = false
 
     /// Whether calls are journaled.
     ///
@@ -112,6 +119,7 @@ final class CallJournal {
 
     /// Forgets the calls of earlier runs that this one has not made, once its own records are stored.
     func finish() throws(EvaluationError.Code) {
+        do { try self.checkReplayedMessages() } catch { throw error.code }
         self.context.hasCallsToReplay.withLock { $0 = false }
         for job in self.superseded { try LocalJournal.remove(job, from: try self.context.openData().log) }
     }
@@ -130,7 +138,7 @@ final class CallJournal {
         let data: DataReference? = arguments.first.flatMap(self.handles.dataReference)
         var call = CallFingerprint(builtin, arguments, on: data, as: kind, at: range)
         // An actor that is spawned again has another address.
-        if transience == .lasting {
+        if transience?.receiver != nil {
             call.content = CallFingerprint(builtin, Array(arguments.suffix(1)), on: nil, as: kind, at: range).content
         }
         // The journals of 0.6.0 do not mark the calls to transient actors, and have no proposals.
@@ -157,12 +165,12 @@ final class CallJournal {
         guard let call = self.fingerprint(of: builtin, arguments, transience: transience, at: range) else {
             return try body(&arena)
         }
-        if let outcome = try self.recall(call, at: range) {
-            // A program that only does its work and ends may have been interrupted while the message was waiting.
-            let program: Program = self.context.program
-            if transience == .lasting, builtin != .ask, !program.definesStream, !program.definesTasks {
-                try self.checkActorsHaveSurvived(at: range)
-            }
+        let recorded: CallNote.Outcome? = try self.recall(call, at: range)
+        if builtin != .ask, let receiver = transience?.receiver {
+            self.unconfirmed[receiver] = .some(recorded == nil ? nil : range)
+            self.hasDoubt = self.hasDoubt || recorded != nil
+        }
+        if let outcome = recorded {
             return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
                 try outcome.value(arguments, in: &arena)
             }
@@ -171,7 +179,7 @@ final class CallJournal {
         defer { self.call = nil }
         do throws(EvaluationError) {
             let value = try body(&arena)
-            try self.note(CallNote.Outcome(value), isUrgent: transience == .lasting, at: range)
+            try self.note(CallNote.Outcome(value), isUrgent: transience?.receiver != nil, at: range)
             return value
         } catch {
             if error.code != .cancelled { try self.note(.failure(error.code), at: range) }
@@ -204,6 +212,16 @@ final class CallJournal {
         let deviation = EvaluationError(.host(message: message), at: range)
         self.deviation = deviation
         throw deviation
+    }
+
+    /// Throws at the end of a replay if a program that only does its work and ends has an unconfirmed message.
+    func checkReplayedMessages() throws(EvaluationError) {
+        guard self.hasDoubt, !self.isReplaying else { return }
+        self.hasDoubt = false
+        guard !self.context.program.definesStream, !self.context.program.definesTasks,
+            let range = self.unconfirmed.values.compactMap(\.self).min(by: { $0.start < $1.start })
+        else { return }
+        try self.checkActorsHaveSurvived(at: range)
     }
 
     /// Throws if a replayed message with a lasting effect may have been lost with its transient actor.

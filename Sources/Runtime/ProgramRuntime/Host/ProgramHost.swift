@@ -53,6 +53,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         let arguments = unsafe Array(arguments)
         if self.isPlanning, builtin.handler == .output { return .nil }
         try self.checkMayPerform(builtin, at: range)
+        try self.journal.checkReplayedMessages()
         guard builtin.journaling == .host, self.journal.isOn else {
             return try self.dispatch(builtin, arguments, at: range, in: &arena)
         }
