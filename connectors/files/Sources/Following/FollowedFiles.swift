@@ -20,8 +20,8 @@ final class FollowedFiles: Sendable {
         /// The monotonic time of the last scan whose files have all been admitted or rejected.
         var settledAt: Int64?
 
-        /// Whether a file has been found that may still become a split.
-        var hasWaitingFile: Bool = false
+        /// The number of the last scan that found a file which may still become a split.
+        var waitingScan: Int?
     }
 
     struct Clock: Sendable {
@@ -350,10 +350,11 @@ final class FollowedFiles: Sendable {
             }
             shared.history = shared.history.suffix(Self.historyLimit - 1) + [examined]
             let number = shared.snapshot.number + 1
+            let waitingScan: Int? = scanner.unsettled.isEmpty ? shared.snapshot.waitingScan : number
             let emptyScan = hasEmpty ? number : shared.snapshot.emptyScan
             shared.snapshot = Snapshot(fileCount: files.count, held: held, number: number)
             (shared.snapshot.emptyScan, shared.snapshot.settledAt) = (emptyScan, settledAt)
-            shared.snapshot.hasWaitingFile = !scanner.unsettled.isEmpty
+            shared.snapshot.waitingScan = waitingScan
             shared.failure = failure
         }
     }

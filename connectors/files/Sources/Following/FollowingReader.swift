@@ -450,7 +450,9 @@ final class FollowingReader: FileStreamReader {
     /// Otherwise an idle timeout could expire between two scans while the file is still growing.
     func advance(of split: Int) -> SplitAdvance {
         let isConfirmed = self.isRetired(split) || self.splits[split].activeScan < self.snapshot.number
-        return isConfirmed && !self.snapshot.hasWaitingFile && self.endPosition(of: split) != nil ? .caughtUp : .reading
+        let expectsFile: Bool =
+            self.snapshot.waitingScan.map { self.snapshot.number <= $0 + Self.assignmentScans } ?? false
+        return isConfirmed && !expectsFile && self.endPosition(of: split) != nil ? .caughtUp : .reading
     }
 
     /// Does nothing, because files have no consumer offsets to publish.
