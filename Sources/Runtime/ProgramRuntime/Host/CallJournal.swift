@@ -209,9 +209,7 @@ final class CallJournal {
             "cannot resume the program: its behaviour differs from the earlier run; no operation was repeated; keep "
             + "the calls that it has made and add new ones after them, make it independent of values that can change, "
             + "such as job results, or repeat all operations with --allow-duplicates"
-        let deviation = EvaluationError(.host(message: message), at: range)
-        self.deviation = deviation
-        throw deviation
+        throw self.endRun(message, at: range)
     }
 
     /// Throws at the end of a replay if a program that only does its work and ends has an unconfirmed message.
@@ -231,9 +229,14 @@ final class CallJournal {
             "cannot resume the program: the earlier run sent this message to a transient actor, and may or may not "
             + "have made its writes; repeat all operations with --allow-duplicates, and give the actor :durable true "
             + "so that later runs can resume"
-        let deviation = EvaluationError(.host(message: message), at: range)
-        self.deviation = deviation
-        throw deviation
+        throw self.endRun(message, at: range)
+    }
+
+    /// Returns an error that every later call raises too, so that the program cannot catch it and continue.
+    private func endRun(_ message: String, at range: SourceRange) -> EvaluationError {
+        let error = EvaluationError(.host(message: message), at: range)
+        self.deviation = error
+        return error
     }
 
     /// Returns the journal entries that record the given value as the result of the current call.
