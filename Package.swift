@@ -377,9 +377,9 @@ let services: [Target] = [
     target(
         "Services/Jobs/WorkerService",
         [
-            "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
-            "MemoryShare", "EventLoops", "Locks", "Pieces", "SimulationSwitch",
+            "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "FluentSyntax", "Engine", "ConnectorKit",
+            "Environment", "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage",
+            "TableKit", "MemoryShare", "EventLoops", "Locks", "Pieces", "SimulationSwitch",
         ] + nio
     ),
     target(

@@ -94,7 +94,7 @@ import WireFormat
         #expect(full.hasPrefix(#"{"job":"","state":"","warning":null,"checkpointProblem":null,"slowestSplit":null,"#))
         #expect(full.contains(#""checkpointInterval":null,"delivering":null,"recoveryMilliseconds":null,"#))
         #expect(
-            full.contains(#""restoredCheckpoint":null,"retainedLogBytes":null,"operators":[],"graph":[],"health":{"#)
+            full.contains(#""retainedLogBytes":null,"operators":[],"graph":[],"counters":{},"health":{"#)
         )
     }
 }

@@ -81,11 +81,13 @@ class IncrementalCheckpoints(harness.WithDirectory):
 
     def test_a_large_window_is_swept_across_a_crash(self):
         program = f'(window (tumbling-window "1000 d") {COUNT})'
+        # Without a watermark, the unchanged history would keep the first blob.
+        sink = f'{OUTPUT} :watermark (bounded-out-of-orderness "2 s")'
         chance, keys = random.Random(1), range(2 * KEYS)
         self.change(keys)
-        self.finish(program, "--parallelism", "1", sink=OUTPUT)
+        self.finish(program, "--parallelism", "1", sink=sink)
         options = ["--parallelism", "1", "--checkpoint-interval", "100ms"]
-        self.trickle.start(program, *options, sink=OUTPUT)
+        self.trickle.start(program, *options, sink=sink)
         self.change([0])
         first = self.trickle.settle()
         for step in range(32):
@@ -94,10 +96,10 @@ class IncrementalCheckpoints(harness.WithDirectory):
             # A sweep starts after 20 steps, and takes five.
             if step == 22:
                 self.trickle.kill()
-                self.trickle.start(program, *options, sink=OUTPUT)
+                self.trickle.start(program, *options, sink=sink)
         self.assertGreater(min(blobs)[0], first.number)
         self.trickle.kill()
-        self.finish(program, "--parallelism", "3", "--drain", sink=OUTPUT)
+        self.finish(program, "--parallelism", "3", "--drain", sink=sink)
         self.assert_rows(self.output(), "n", self.counts.items())
 
     def fire_until_killed(self, *changes, parallelism=1):

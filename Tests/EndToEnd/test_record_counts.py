@@ -45,10 +45,12 @@ class RecordCounts(harness.WithDirectory):
 
     def test_the_late_records_of_an_idle_source_are_counted_individually_and_attributed_to_it(self):
         lisp = f"""(define-dataflow job
-          (source ahead {source("ahead")} :time :ts) (source behind {source("behind")} :time :ts)
+          (source ahead {source("ahead")} :time :ts :watermark (bounded-out-of-orderness "1 s"))
+          (source behind {source("behind")} :time :ts :watermark (bounded-out-of-orderness "1 s"))
           (flow counts (union ahead behind) (window (tumbling-window "1 min") (group-by :k (aggregate :n (count)))))
           (sink counts (distributed-path "out")))"""
-        sql = table("ahead") + table("behind") + """CREATE VIEW everything AS FROM ahead UNION ALL FROM behind;
+        tables = table("ahead") + table("behind", options=", idle_after = '10 s'")
+        sql = tables + """CREATE VIEW everything AS FROM ahead UNION ALL FROM behind;
           COPY (SELECT k, count(*) FROM tumble(everything, ts, INTERVAL '1 min')
                 GROUP BY k, window_start, window_end) TO 'out' (FORMAT json)"""
         runs = []
@@ -72,8 +74,7 @@ class RecordCounts(harness.WithDirectory):
             self.assertIn("200 records; 200 from behind", process.communicate()[1])
             health = self.summary(folder)["health"]
 
-            self.assertEqual(health["status"], "unhealthy")
-            self.assertIn("200 records were dropped as late: 200 from behind; behind was idle", health["reason"])
+            self.assertIn("200 records were dropped as late: 200 from behind; behind was idle", json.dumps(health["warnings"]))
             self.assertIn("idle_after = 'never'" if folder.suffix == ".sql" else ":idle-after 'never", weir(folder, "why", "state"))
 
     def test_joins_count_the_same_records_in_both_languages_across_a_restart(self):

@@ -12,7 +12,7 @@ import serving
 from limits import WAIT_SECONDS
 
 PROCESSOR = """(define-stream-processor trips :source (distributed-files "{input}" :follow true {format})
-  :sink (distributed-path "{output}" :format 'json) :time :at
+  :sink (distributed-path "{output}" :format 'json) :time :at :watermark (bounded-out-of-orderness 0)
   (filter (lambda (trip) (> (get trip :km) 0)))
   (process :city (on-event (lambda (trip) (emit {{:city key :km (* 2 (get trip :km))}}))))
   (window (tumbling-window "1 min") (group-by :city (aggregate :km (sum :km)))))"""

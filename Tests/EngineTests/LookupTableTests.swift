@@ -47,7 +47,7 @@ import Testing
             try Self.add(value, key: isText ? "user \(id)" : "\(id)", position: number, to: &builder)
         }
 
-        let table = builder.finish()
+        let table = try builder.finish()
 
         #expect(table.recordCount == model.count, "seed \(seed)")
         for id in 0..<300 {
@@ -184,7 +184,7 @@ import Testing
             try builder.add(block, of: split)
         }
         try builder.endSplit()
-        return builder.finish()
+        return try builder.finish()
     }
 
     private static func constant(of format: RecordFormat) -> Constant {

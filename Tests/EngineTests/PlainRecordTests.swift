@@ -144,7 +144,7 @@ private struct PlainRun {
             case .timed(let batch): try keeper.receiveTimed(batch)
             case .watermark(let watermark): keeper.advance(to: watermark)
             case .tick(let now): keeper.pass(clock: now)
-            case .external, .idle, .barrier, .end: break
+            case .external, .notice, .idle, .barrier, .end: break
             }
             while try keeper.step() {}
         }

@@ -370,7 +370,7 @@ final class StreamRun {
         case .watermark(let watermark): keeper.stage.advance(to: keeper.clock.advance(reader, to: watermark))
         case .idle: keeper.stage.advance(to: keeper.clock.setIdle(reader))
         case .tick(let now): keeper.stage.pass(clock: now)
-        case .external, .barrier, .end: break
+        case .external, .notice, .barrier, .end: break
         }
         try self.step(number)
         return true

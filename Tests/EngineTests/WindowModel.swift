@@ -8,6 +8,8 @@ struct WindowModel {
     private let shape: StreamShape
     private let grid: SliceGrid
     private(set) var late: [StreamEvent] = []
+    /// The number of events that have missed any of their windows.
+    private(set) var lateCount = 0
 
     /// The number of late firings, by window end and key.
     private(set) var latePanes: [Int64: [String: Int64]] = [:]
@@ -27,6 +29,7 @@ struct WindowModel {
             self.latest = max(self.latest, event.time)
             let ends = Self.ends(self.grid, holding: event.time)
             let open = ends.filter { !self.isPassed($0) }
+            if open.count < ends.count { self.lateCount += 1 }
             guard !open.isEmpty else {
                 // An event between windows belongs to no window, so it is not late.
                 if !ends.isEmpty { self.late.append(event) }

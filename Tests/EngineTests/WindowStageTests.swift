@@ -58,7 +58,7 @@ import Testing
         try run.deliverAll()
 
         #expect(run.takeResults() == model.end(), "seed \(seed)")
-        #expect(run.lateCount == model.late.count, "seed \(seed)")
+        #expect(run.lateCount == model.lateCount, "seed \(seed)")
         #expect(run.lateLines.sorted() == model.late.map(\.lateLine).sorted(), "seed \(seed)")
     }
 
@@ -118,7 +118,7 @@ import Testing
         try run.deliverAll()
 
         #expect(run.takeResults() == model.end(), "seed \(seed)")
-        #expect(lateCount + run.lateCount == model.late.count, "seed \(seed)")
+        #expect(lateCount + run.lateCount == model.lateCount, "seed \(seed)")
     }
 
     /// With idle channels, subtasks can have different watermarks at the same barrier.
@@ -230,6 +230,10 @@ import Testing
         for index in snapshot.states[0].indices {
             let chunk = snapshot.states[0][index].chunk
             for damaged in (0..<20).map({ _ in Array(chunk[..<random.next(in: 0..<chunk.count)]) }) + [chunk + [0]] {
+                // The format of 0.6.0 lacks the final time up to which windows have expired.
+                if snapshot.states[0][index].piece == WindowStage.restName, damaged.count == chunk.count - 8 {
+                    continue
+                }
                 var state = snapshot.states[0]
                 state[index].chunk = damaged
                 #expect(throws: EngineError.self, "\(damaged.count) of \(chunk.count), seed \(seed)") {

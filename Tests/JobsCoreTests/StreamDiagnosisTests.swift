@@ -36,10 +36,9 @@ import Testing
     }
 
     @Test(arguments: ["created", "running", "stopping", "finished", "cancelled"])
-    func `a stream with a loss, an outage or a finding is unhealthy in every state`(state: String) {
+    func `a stream with an outage or a finding is unhealthy in every state`(state: String) {
         var changes: [(inout StreamStatus) -> Void] = [
-            { $0.lateRecords = 1 }, { $0.warning = "no route" },
-            { $0.restartProblem = "it failed" },
+            { $0.warning = "no route" }, { $0.restartProblem = "it failed" },
         ]
         if state != "created" { changes.append { $0.missingFields = "no record has x" } }
 

@@ -30,10 +30,11 @@ struct WrapperCapabilityTests {
     private static let ofSource: Set<String> = [
         "files", "log", "transactions", "inference", "decodesRecords", "findRecord", "isDocument", "logWarnings",
         "reportReplacements", "pace", "acknowledge", "release", "followsFiles", "takeExpired", "checkDiscovery",
+        "isDatabase",
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "writerMarkers",
-        "publishedOutput", "sharing", "partitioning", "staging", "outputEnds",
+        "publishedOutput", "sharing", "partitioning", "staging", "outputEnds", "hasKey",
     ]
 
     static let rows = [
@@ -118,7 +119,7 @@ private struct CompleteSource: FileSource, LogSource, TransactionalSource, TypeI
     var sourceCapabilities: SourceCapabilities {
         var all = SourceCapabilities()
         (all.files, all.log, all.transactions, all.inference) = (self, self, self, self)
-        (all.decodesRecords, all.followsFiles) = (true, true)
+        (all.decodesRecords, all.followsFiles, all.isDatabase) = (true, true, true)
         all.checkDiscovery = {}
         all.takeExpired = { _ in [] }
         all.findRecord = { _, _ in nil }
@@ -181,6 +182,7 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
         all.probe = { _ in }
         all.checkpointInterval = { _ in 0 }
         all.validate = { _, _ in }
+        all.hasKey = { true }
         all.writerMarkers = WriterMarkers(writer: { _ in nil }, record: { _, _ in })
         all.outputEnds = OutputEnds(current: { [] }, restore: { _ in })
         all.publishedOutput = { _ in .empty }

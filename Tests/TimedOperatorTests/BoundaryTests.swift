@@ -55,7 +55,7 @@ import Testing
         try run.send([Scenario.row("a", 0)])
         try run.advance(to: .max)
 
-        #expect(run.rows.count == 4_199 && run.lateCount == 0)
+        #expect(run.rows.count == 4_199 && run.lateCount == 1)
         #expect(run.rows.reduce(0) { $0 + ($1[3].integer ?? 0) } == 6_000 * 3_600 + 3_299)
     }
 

@@ -34,7 +34,7 @@ import Testing
                 for arrival in arrivals {
                     let starts = arrival.time.map { Self.starts(of: window, containing: $0) }
                     let open = starts?.filter { $0 + size - 1 > arrival.passed } ?? []
-                    if open.isEmpty, starts?.isEmpty != true { lateCount += 1 }
+                    if open.count != starts?.count { lateCount += 1 }
                     for start in open where start + size - 1 <= passed {
                         groups[keys.map { arrival.row[$0] } + [.int64(start), .int64(start + size)], default: []]
                             .append(arrival.row)

@@ -217,3 +217,12 @@ package final class LocalFile: DiskFile {
         guard fdatasync(self.descriptor) == 0 else { throw .last("sync '\(self.path)' to disk") }
     }
 }
+
+extension LocalDisk {
+    /// Returns a text that changes whenever a file is written or replaced, or nil if the path is not that of a file.
+    package static func changeMark(of path: String) -> String? {
+        var status = stat()
+        guard PathCalls.status(path, &status) == 0 else { return nil }
+        return "\(status.st_ino) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)"
+    }
+}

@@ -70,6 +70,13 @@
 
     package var keyCount: Int { unsafe self.entries.keyCount }
     package var memoryBytes: Int { unsafe self.pool.memoryBytes }
+    /// Computes the size of all pages, including those that have been evicted.
+    package func measure() -> Int {
+        var byteCount: Int = 0
+        for (_, tree) in self.trees { tree.forEachSlot { byteCount += $0.byteCount } }
+        return byteCount
+    }
+
     /// The size of the scratch file, or zero if the state has always fitted in memory.
     package var diskBytes: Int64 { unsafe self.pool.hasOverflowed ? Int64(self.pool.log?.fileBytes ?? 0) : 0 }
     /// The number and the total size of all writes to the scratch file.

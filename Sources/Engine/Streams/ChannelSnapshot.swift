@@ -48,7 +48,7 @@ package enum ChannelSnapshot {
         case .idle: self.chunk(channel, Kind.idle, 0, nil)
         case .tick(let now): self.chunk(channel, Kind.tick, now, nil)
         // A stream with external edges uses only aligned checkpoints.
-        case .tables, .external, .barrier, .end: nil
+        case .tables, .external, .notice, .barrier, .end: nil
         }
     }
 

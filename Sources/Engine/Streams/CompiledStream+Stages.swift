@@ -68,6 +68,7 @@ extension ProcessOperation {
                     range: join.range
                 )
             )
+        case .pattern(let pattern): self = .pattern(try CompiledPattern(pattern, &compiler))
         case .process(let functions):
             let onEvent = try compiler.add(functions.onEvent.discardingResult)
             let onTimer = try functions.onTimer.map { closure throws(CompilationError) in
@@ -93,7 +94,7 @@ extension ProcessOperation {
     fileprivate var expires: Bool {
         switch self {
         case .pass, .process(_, _, nil), .join: false
-        case .deduplicate, .process: true
+        case .deduplicate, .process, .pattern: true
         }
     }
 
@@ -103,9 +104,29 @@ extension ProcessOperation {
         return true
     }
 
-    fileprivate var hasTimers: Bool {
-        guard case .process(_, .some, _) = self else { return false }
-        return true
+    var hasTimers: Bool {
+        switch self {
+        case .process(_, let onTimer, _): onTimer != nil
+        case .pattern(let pattern): pattern.endsWithAbsence
+        case .pass, .deduplicate, .join: false
+        }
+    }
+
+    /// Whether the operation has, or an earlier version of it may have stored, timers.
+    var hasKeyedFunctions: Bool {
+        switch self {
+        case .process, .pattern: true
+        case .pass, .deduplicate, .join: false
+        }
+    }
+
+    /// The time after which the state that a record has written is no longer visible.
+    var timeToLive: Int64? {
+        switch self {
+        case .process(_, _, let timeToLive): timeToLive
+        case .pattern(let pattern): pattern.within + 1
+        case .pass, .deduplicate, .join: nil
+        }
     }
 }
 
@@ -163,7 +184,7 @@ extension CompiledStream {
     /// Returns whether the functions of a keyed stage may call `alert`.
     package func alerts(in stage: Int) -> Bool {
         switch self.graph.stages[stage].keyed?.operation {
-        case .process, .join: true
+        case .process, .join, .pattern: true
         case .pass, .deduplicate, nil: false
         }
     }
@@ -171,10 +192,14 @@ extension CompiledStream {
     /// The ratio of the memory for a subtask's states to the additional memory for its clock timers.
     private static let clockTimerShare: Int = 4
 
+    /// The same ratio for the records that wait to be sorted.
+    private static let sorterShare: Int = 2
+
     /// Creates a keyed stage.
     ///
     /// `form` is the record form that the sink expects. `cold` receives state that does not fit in memory; if it is
-    /// nil, all state stays in memory. `makeJoinStore` is called if the stage is a join. `clock` returns the
+    /// nil, all state stays in memory. Without `stores`, records are not sorted, and late ones are dropped.
+    /// `makeJoinStore` is called if the stage is a join. `clock` returns the
     /// milliseconds since 1970, and is called only if the stage's functions use the wall clock.
     package func makeKeyedStage(
         _ stage: Int,
@@ -182,6 +207,7 @@ extension CompiledStream {
         form: OutputForm,
         tables: [LookupTable] = [],
         cold: (any ColdTier)? = nil,
+        stores: BlockStoreFactory? = nil,
         makeJoinStore: () -> any JoinStore,
         clock: @escaping () -> Int64 = { 0 }
     ) -> KeyedStage {
@@ -200,29 +226,46 @@ extension CompiledStream {
             context: RecordContext(tables: tables, lacksOrigins: true),
             clock: clock
         )
+        var sorter: RecordSorter?
+        if let stores, operation.keepsState {
+            let budget: Int = self.stateBytesLimit / Self.sorterShare
+            sorter = RecordSorter(sortsByTime: keyed.operation.isOrdered, budgetBytes: budget, makeStore: stores)
+        }
         return ProcessStage(
             operation,
             policy: self.policy,
-            settings: ProcessSettings(
-                keepsKeys: keepsKeys,
-                carriesMetadata: self.graph.inputs(of: .stage(stage)).contains {
-                    self.graph.edges[$0].messages.usesSource
-                },
-                nilKeys: keyed.nilKeys,
-                disorder: self.disorder(before: stage),
-                keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings),
-                stateBytes: self.stateBytesLimit,
-                clockSpill: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit / Self.clockTimerShare) }
-            ),
+            settings: self.settings(of: stage, keyed, keepsKeys: keepsKeys, cold: cold),
             machine: Machine(program: self.program, limits: self.limits, host: host),
             store: TieredStateStore(
                 expires: operation.expires,
                 spill: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit) }
             ),
             joinStore: { if case .join = operation { makeJoinStore() } else { nil } }(),
+            sorter: sorter,
+            history: self.makeHistory(of: stage, stores),
             routing: self.routing,
             subtask: subtask,
             deadLetters: self.makeDeadLetters()
+        )
+    }
+
+    private func settings(
+        of stage: Int,
+        _ keyed: StreamGraph.Keyed,
+        keepsKeys: Bool,
+        cold: (any ColdTier)?
+    ) -> ProcessSettings {
+        ProcessSettings(
+            keepsKeys: keepsKeys,
+            carriesMetadata: self.graph.inputs(of: .stage(stage)).contains { self.graph.edges[$0].messages.usesSource },
+            nilKeys: keyed.nilKeys,
+            disorder: self.disorder(before: stage),
+            keyCheck: JoinKeyCheck(join: self.graph.stages[stage].name, warnings: self.warnings),
+            stateBytes: self.stateBytesLimit,
+            clockSpill: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit / Self.clockTimerShare) },
+            isOrdered: keyed.operation.isOrdered,
+            merges: self.receivesPositions(stage),
+            range: self.graph.stages[stage].range
         )
     }
 
@@ -237,16 +280,18 @@ extension CompiledStream {
         guard let compiled = self.edges[edge], case .stage(let stage) = self.graph.edges[edge].producer else {
             preconditionFailure("this edge has no separate stage")
         }
+        var functions = StreamFunctions(
+            usesRecordContext: tables.contains(where: \.hasVersions),
+            map: .record(compiled.map),
+            mapFieldCount: 0,
+            emission: nil,
+            time: nil,
+            output: self.graph.edges[edge].messages,
+            probe: compiled.probe
+        )
+        functions.sendsPositions = self.sendsPositions(on: edge)
         var map = self.makeMapStage(
-            StreamFunctions(
-                usesRecordContext: false,
-                map: .record(compiled.map),
-                mapFieldCount: 0,
-                emission: nil,
-                time: nil,
-                output: self.graph.edges[edge].messages,
-                probe: compiled.probe
-            ),
+            functions,
             of: self.graph.edges[edge],
             decode: DecodeStep(format: .json),
             order: self.order,
@@ -278,6 +323,7 @@ extension CompiledStream {
         )
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),
+            marksCorrections: form == .messages && self.leadsToTopic(edge),
             context: RecordContext(tables: tables, lacksOrigins: true)
         )
         return SinkStage(

@@ -22,6 +22,8 @@ package final class CompiledStream: Sendable {
     private let sources: [CompiledSource]
     let stages: [CompiledStage]
     let edges: [CompiledEdge?]
+    /// The edges whose records carry a ``MergePosition``.
+    let mergedEdges: Set<Int>
     let limits: MachineLimits
     private let memoryBytes: Int64
     private let tableBytes: Int64?
@@ -66,15 +68,14 @@ package final class CompiledStream: Sendable {
         let graph = plan.graph
         self.graph = graph
         self.external = external
-        self.sources = try graph.sources.indices.map { index throws(CompilationError) in
+        var sources: [CompiledSource] = try graph.sources.indices.map { index throws(CompilationError) in
             let bound = graph.sources[index].settings.outOfOrdernessBound ?? outOfOrdernessBound
-            var functions = try StreamFunctions(
+            let functions = try StreamFunctions(
                 source: index,
                 of: graph,
                 kernelsEnabled: kernelsEnabled,
                 &compiler
             )
-            functions.needsTime = graph.dependsOnTime || !graph.windows.isEmpty
             return CompiledSource(functions: functions, order: sourceOrders?[index] ?? order ?? .bounded(bound))
         }
         let lateness = graph.windows.map(\.allowedLateness).max() ?? plan.definition.settings.allowedLateness
@@ -95,8 +96,14 @@ package final class CompiledStream: Sendable {
             }
         }
         self.edges = try Self.edges(of: graph, &compiler)
+        self.mergedEdges = ReleasedStreams.areRequired ? [] : plan.mergedEdges(of: graph)
         self.order = order ?? .bounded(graph.sources[0].settings.outOfOrdernessBound ?? outOfOrdernessBound)
         self.program = compiler.finish()
+        let hasVersions: Bool = self.program.tables.contains {
+            $0.name == TableDefinition.constructor && (try? TableDefinition($0))?.validFrom != nil
+        }
+        for index in sources.indices { sources[index].functions.needsTime = graph.needsTime || hasVersions }
+        self.sources = sources
         self.routing = Self.routing(parallelism)
     }
 
@@ -107,7 +114,7 @@ package final class CompiledStream: Sendable {
             other.graph, other.external, other.sources, other.edges
         )
         (self.limits, self.memoryBytes, self.tableBytes) = (other.limits, other.memoryBytes, other.tableBytes)
-        (self.order, self.routing) = (other.order, other.routing)
+        (self.order, self.routing, self.mergedEdges) = (other.order, other.routing, other.mergedEdges)
         self.stages = zip(other.graph.stages, other.stages).map { stage, compiled in
             guard var window = compiled.window, stage.operatorID.map(ids.contains) == true else { return compiled }
             window.windows.layout = window.windows.layout.withGaps
@@ -184,6 +191,17 @@ package final class CompiledStream: Sendable {
         return (output.format, definition.messageOptions(of: output), output.sink.layoutName)
     }
 
+    package var skipsErrors: Bool { self.plan.definition.settings.onError == .skip }
+
+    /// Returns whether an edge leads to a topic.
+    package func leadsToTopic(_ edge: Int) -> Bool { self.sinkCall(of: edge)?.traits.contains(.messages) == true }
+
+    /// Returns the sink that an edge leads to, or nil if it leads to a stage or to standard output.
+    package func sinkCall(of edge: Int) -> ConnectorCall? {
+        guard case .sink(let side) = self.graph.edges[edge].consumer else { return nil }
+        return side.map { self.plan.definition.settings.sides[$0].sink } ?? self.plan.definition.output
+    }
+
     /// Whether the stream is a `define-dataflow`, whose checkpoints are aligned and store a watermark for each input
     /// port.
     package var isDataflow: Bool { self.plan.definition.dataflow != nil }
@@ -233,6 +251,7 @@ package final class CompiledStream: Sendable {
         }
         var functions = self.sources[source].functions
         functions.formatsRecords = formatsRecords
+        functions.sendsPositions = self.sendsPositions(on: self.graph.outputs(of: .source(source))[0])
         return self.makeMapStage(
             functions,
             of: self.graph.edges[self.graph.outputs(of: .source(source))[0]],
@@ -301,13 +320,15 @@ package final class CompiledStream: Sendable {
     /// Creates a window stage, which is the last stage unless `stage` is specified.
     ///
     /// `form` is the record form that the sink expects. `spill` receives windows that do not fit in memory, and `cold`
-    /// does the same for per-key windows. If they are nil, all windows stay in memory.
+    /// does the same for per-key windows. If they are nil, all windows stay in memory. Without
+    /// `corrections`, late records are dropped.
     package func makeWindowStage(
         _ stage: Int? = nil,
         subtask: Int,
         form: OutputForm,
         spill: (any SpillStore)? = nil,
-        cold: (any ColdTier)? = nil
+        cold: (any ColdTier)? = nil,
+        corrections: (stores: BlockStoreFactory, consumers: ResultConsumers)? = nil
     ) -> WindowStage {
         let definition = self.plan.definition
         let stage = stage ?? self.stageCount - 1
@@ -328,7 +349,8 @@ package final class CompiledStream: Sendable {
             options: sink.options,
             jobName: definition.name,
             emitted: direct == nil ? EmittedRecords() : nil,
-            keepsKeys: form == .messages
+            keepsKeys: form == .messages,
+            marksCorrections: form == .messages && direct.map(self.leadsToTopic) == true
         )
         let emitter = WindowEmitter(
             call: compiled.call,
@@ -343,6 +365,11 @@ package final class CompiledStream: Sendable {
             windows: windows,
             spill: spill.map { StateSpill($0, bytesLimit: self.stateBytesLimit) },
             cold: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit) },
+            corrections: corrections.flatMap { stores, consumers in
+                self.makeHistory(of: stage, stores).map {
+                    WindowCorrections(history: $0, consumers: consumers, range: self.graph.stages[stage].range)
+                }
+            },
             routing: self.routing,
             subtask: subtask
         )
@@ -350,7 +377,7 @@ package final class CompiledStream: Sendable {
 }
 
 private struct CompiledSource {
-    let functions: StreamFunctions
+    var functions: StreamFunctions
     let order: TimeOrder
 }
 

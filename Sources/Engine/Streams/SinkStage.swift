@@ -39,6 +39,8 @@ package struct SinkStage: ~Copyable {
         self.name = name
     }
 
+    package mutating func setNotes(_ notes: FunctionNotes?) { self.machine.notes = notes }
+
     /// The pending records for the sink.
     package var output: OutputBlock { self.machine.host.output }
 
@@ -64,7 +66,8 @@ package struct SinkStage: ~Copyable {
             } catch {
                 throw .corrupt("cannot decode a record for the sink: \(error)")
             }
-            self.machine.host.time = records.time(index)
+            (self.machine.host.time, self.machine.host.pane) = (records.time(index), records.pane(index))
+            self.machine.host.context.time = records.time(index)
             // Another branch may need the tombstones that this sink does not.
             let source = records.metadata(index).flatMap { MessageMetadata($0) }
             if self.usesSource { self.machine.host.source = source }
@@ -113,6 +116,7 @@ package struct SinkStage: ~Copyable {
         let place = RecordPlace(resource: self.name, offset: -1)
         guard self.policy.passes(over: error) else { throw .evaluation(error, place) }
         self.output.truncate(to: mark)
+        self.machine.notes?.rollBack()
         self.rejectedCount += 1
         self.examples.add(RejectedRecord(place: place, bytes: [], reason: error.code.message, range: error.range))
         guard let deadLetters = self.deadLetters else { return }
@@ -133,6 +137,9 @@ struct SinkHost: ~Copyable, RecordHost {
     private var formatter: MessageFormatter
     var source: MessageMetadata?
     var time: Int64 = 0
+    /// The pane of a correction, which is written as a header if the sink is a topic.
+    var pane: Int64 = 0
+    private let marksCorrections: Bool
 
     /// The record's key in the preceding keyed stage.
     ///
@@ -142,8 +149,9 @@ struct SinkHost: ~Copyable, RecordHost {
     /// The per-record context, such as lookup tables, that user functions can access.
     let context: RecordContext
 
-    init(formatter: consuming MessageFormatter, context: RecordContext) {
+    init(formatter: consuming MessageFormatter, marksCorrections: Bool, context: RecordContext) {
         self.formatter = formatter
+        self.marksCorrections = marksCorrections
         self.context = context
     }
 
@@ -164,6 +172,7 @@ struct SinkHost: ~Copyable, RecordHost {
                 timestamp: self.time,
                 to: self.output
             )
+            if self.marksCorrections { CorrectionHeader.add(self.pane, to: self.output) }
         } catch {
             let code = error.code(operation: "emit", expected: "a value that can be written")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))

@@ -16,6 +16,9 @@ struct StageDeadLetter {
 
     /// The encoded record, or the encoded records that were joined.
     var records: [Bytes] = []
+
+    /// The text of a record whose value is not available.
+    var original: Bytes?
     let reason: String
 
     private static let arenaBytes = 64 << 20
@@ -37,7 +40,7 @@ struct StageDeadLetter {
             NumberText.append(time, to: &line)
             line.append(",")
         }
-        if !self.records.isEmpty {
+        if !self.records.isEmpty || self.original?.count ?? 0 > 0 {
             line.append("\"record\":")
             line.append(json: self.text)
             line.append(",")
@@ -54,7 +57,8 @@ struct StageDeadLetter {
     }
 
     /// The record as JSON, or a JSON array if there are several.
-    private var text: String {
+    var text: String {
+        if let original = self.original { return original.string }
         var arena = Arena(limitBytes: Self.arenaBytes)
         var text = ByteBuffer()
         if self.records.count > 1 { text.append("[") }

@@ -33,6 +33,8 @@ package enum StreamElement: @unchecked Sendable {
     /// It is sent after all earlier data, and only if a trigger depends on wall-clock time.
     case tick(Int64)
 
+    case notice(StreamNotice)
+
     /// A checkpoint barrier.
     ///
     /// The checkpoint with this number includes exactly the elements before it.
@@ -56,7 +58,7 @@ package enum StreamElement: @unchecked Sendable {
         case .slice(_, let batch, _), .timed(let batch): batch.count
         case .tables(let tables): tables.byteCount
         case .external(let batch): batch.byteCount
-        case .watermark, .idle, .tick, .barrier, .end: 0
+        case .watermark, .idle, .tick, .notice, .barrier, .end: 0
         }
     }
 }
@@ -82,7 +84,8 @@ package struct RoutedElement {
 /// |     12 |     – | the states of this record alone                |
 /// |      – |     – | the original record, if it may be late         |
 ///
-/// In a row for a keyed stage, the last field is the ``MessageMetadata`` if the stream's output uses it.
+/// In a row for a keyed stage, the last field is the ``MessageMetadata`` if the stream's output uses it. Its
+/// states are one value, which may be followed by the i64 time and the u32 rank of a ``MergePosition``.
 struct TimedRow {
     static let headerBytes = 12
 
@@ -90,8 +93,8 @@ struct TimedRow {
     static let valueOffset = headerBytes + 8
 
     @inline(__always)
-    static func writeLengths(ofValue count: Int, in row: UnsafeMutableRawPointer) {
-        unsafe row.storeBytes(of: UInt32(count &+ 8).littleEndian, toByteOffset: 8, as: UInt32.self)
+    static func writeLengths(ofValue count: Int, positionBytes: Int = 0, in row: UnsafeMutableRawPointer) {
+        unsafe row.storeBytes(of: UInt32(count &+ 8 &+ positionBytes).littleEndian, toByteOffset: 8, as: UInt32.self)
         unsafe row.storeBytes(of: UInt32(1).littleEndian, toByteOffset: 12, as: UInt32.self)
         unsafe row.storeBytes(of: UInt32(count).littleEndian, toByteOffset: 16, as: UInt32.self)
     }
@@ -99,6 +102,22 @@ struct TimedRow {
     let time: Int64
     let states: Bytes
     let record: Bytes
+
+    /// The position of a keyed stage's record, which is its event time if the sender has given it none.
+    @inline(__always)
+    var position: MergePosition {
+        let start: Int = self.states.count &- MergePosition.byteCount
+        guard start >= 8, Int(self.states.littleEndian(UInt32.self, at: 4)) == start &- 8 else {
+            return MergePosition(time: self.time, rank: 0)
+        }
+        let rank: UInt32 = self.states.littleEndian(UInt32.self, at: start &+ 8)
+        return MergePosition(time: self.states.littleEndian(Int64.self, at: start), rank: rank)
+    }
+
+    @inline(__always)
+    init(_ row: RecordRow) throws(ValueDecodingError) {
+        try self.init(unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes))
+    }
 
     init(_ payload: Bytes) throws(ValueDecodingError) {
         guard payload.count >= Self.headerBytes else { throw .truncated(offset: payload.count) }

@@ -50,12 +50,14 @@ package struct StreamWindows: Sendable {
             case .count(let count, let slide): .count(count: count, slide: slide)
             case .global: firesEarly ? .global : .sliced(.everything)
             }
+        let collectsTimes: Bool = !ReleasedStreams.areRequired
         switch reduce {
         case .general:
-            self.layout = WindowLayout(WindowLayout.values.columns.map(\.aggregate), keepsSpan: isOneSlice)
+            let aggregates: [WindowAggregate] = WindowLayout.values.columns.map(\.aggregate)
+            self.layout = WindowLayout(aggregates, keepsSpan: isOneSlice, collectsTimes: collectsTimes)
             self.takesAggregates = false
         case .aggregates(let aggregates, _):
-            var layout = WindowLayout(aggregates, keepsSpan: isOneSlice)
+            var layout = WindowLayout(aggregates, keepsSpan: isOneSlice, collectsTimes: collectsTimes)
             for aggregate in aggregates {
                 guard let accumulator = aggregate.accumulator else { continue }
                 layout.accumulators.append(try CompiledAccumulator(accumulator, limits, at: aggregate.range))
@@ -104,6 +106,9 @@ struct StreamFunctions: Sendable {
 
     /// Whether emitted records are written unchanged to a sink of JSON lines; see ``FormattedRecords``.
     var formatsRecords = false
+
+    /// Whether each record carries its ``MergePosition``.
+    var sendsPositions = false
 
     /// The map function in the form that runs on JSON lines if ``formatsRecords`` is set, or nil if it has none.
     var lineProgram: LineProgram?

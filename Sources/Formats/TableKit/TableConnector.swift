@@ -14,6 +14,9 @@ package protocol TableConnector: ConnectorFactory {
     /// The rows of a snapshot have a stable order, and the version of each split identifies the snapshot.
     var snapshotOptions: [String] { get }
 
+    /// Whether the tables change in place, so that a lookup table is read periodically.
+    var isDatabase: Bool { get }
+
     /// Returns the columns and the primary key of a table, after checking that it can be read or written.
     ///
     /// If columns are declared, the result must have the same fields, but it may add the primary key.
@@ -65,6 +68,7 @@ extension TableConnector {
     package func guarantee(of call: ConnectorSettings, isWritten: Bool) -> String? { nil }
     package var hasDefaults: Bool { true }
     package var snapshotOptions: [String] { [] }
+    package var isDatabase: Bool { false }
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? { nil }
     package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { nil }

@@ -10,14 +10,13 @@ extension JobForm.Kind {
         case .streamingJob:
             ["input", "output", "window"] + Self.streamOptionNames + ["sides", "map", "combiner", "reduce"]
         case .streamProcessor: ["source", "sink"] + Self.streamOptionNames
-        case .dataflow: ["on-error", "memory", "alerts", "late"]
+        case .dataflow: ["on-error", "memory", "alerts", "late", "history"]
         }
     }
 
     private static let streamOptionNames = [
         "time", "watermark", "idle-after", "advance-when-idle", "drift-limit", "future-limit", "allowed-lateness",
-        "late", "trigger",
-        "alerts", "format", "on-error", "memory",
+        "late", "history", "trigger", "alerts", "format", "on-error", "memory",
     ]
 
     package var requiredOptions: [String] {

@@ -36,6 +36,7 @@ package struct ProcessorForm: Sendable {
             case deduplicate
             case process
             case join
+            case pattern
         }
 
         package let kind: Kind
@@ -52,6 +53,9 @@ package struct ProcessorForm: Sendable {
         ///
         /// The stage's key is the key of the left side.
         package var join: Join?
+
+        /// The name of each clause of a pattern, which is nil for a `without`.
+        package var patternNames: [String?] = []
 
         /// The source range of the clause.
         package let range: SourceRange
@@ -76,6 +80,7 @@ package struct ProcessorForm: Sendable {
     package static let stageLimit = 8
     package static let keyLimit = 16
     package static let aggregateLimit = 100
+    package static let patternClauseLimit: Int = 16
 
     package let steps: [Step]
 
@@ -118,6 +123,11 @@ package struct ProcessorForm: Sendable {
 
     /// Returns the internal option name that stores a setting or function of the given stage.
     package static func stageOption(_ index: Int, _ name: String) -> String { "stage \(index) \(name)" }
+
+    /// Returns the internal option name that stores the `function` or the `times` of a pattern's clause.
+    package static func patternOption(_ stage: Int, _ clause: Int, _ name: String) -> String {
+        Self.stageOption(stage, "clause \(clause) \(name)")
+    }
 
     /// Returns the internal option name that stores a key of a join's right side.
     package static func rightKeyOption(_ stage: Int, _ index: Int) -> String { "stage \(stage) right key \(index)" }

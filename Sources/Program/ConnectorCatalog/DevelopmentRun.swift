@@ -59,7 +59,8 @@ package final class DevelopmentRun {
 
     /// Returns the number of messages that a topic holds, and at most `limit` of them.
     package func sample(of topic: String, limit: Int) throws(ConnectorError) -> (count: Int, messages: [[UInt8]]) {
-        let call = ConnectorSettings(name: "kafka-topic", arguments: [.string(topic)], options: [:])
+        let options: [String: SettingValue] = [CorrectionHeader.option: .boolean(true)]
+        let call = ConnectorSettings(name: "kafka-topic", arguments: [.string(topic)], options: options)
         guard let log = try KafkaConnector(defaults: self.defaults).makeSource(call)?.capabilities.log else {
             return (0, [])
         }

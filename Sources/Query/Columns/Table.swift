@@ -44,6 +44,9 @@ package protocol Table: AnyObject, Sendable {
     /// Whether the table's malformed records are skipped instead of failing the query.
     var skipsErrors: Bool { get }
 
+    /// Whether each scan reads the rows that a database has at that time.
+    var isDatabase: Bool { get }
+
     /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
@@ -60,6 +63,7 @@ extension Table {
     package var isSystemTable: Bool { false }
     package var canBeScannedAgain: Bool { false }
     package var skipsErrors: Bool { false }
+    package var isDatabase: Bool { false }
 
     package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] { [] }
 }

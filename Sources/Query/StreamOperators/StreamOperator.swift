@@ -31,6 +31,9 @@ package protocol StreamOperator: AnyObject {
     /// The output watermark, which is valid after `next` has returned nil.
     var watermark: Int64 { get }
 
+    /// Returns the earliest event time, in milliseconds, of a row that is held back for lack of a match.
+    func earliestOutput() throws(QueryError) -> Int64
+
     /// Takes a snapshot of the state for a checkpoint, and returns its pieces in restore order.
     func freeze(_ checkpoint: Int64) throws(QueryError) -> [RowStatePiece]
     /// Releases a checkpoint's state snapshot once it is no longer being read.
@@ -62,4 +65,8 @@ package struct OperatorMetrics: Hashable, Sendable {
     package var diskBytes: Int64 = 0
 
     package init() {}
+}
+
+extension StreamOperator {
+    package func earliestOutput() -> Int64 { .max }
 }

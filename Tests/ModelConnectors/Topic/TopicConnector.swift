@@ -21,6 +21,7 @@ package struct TopicConnector: ConnectorFactory, OptionTranslator {
             options += [
                 OptionDeclaration("from", .either([.word(["earliest", "latest", "committed"]), time])),
                 OptionDeclaration("group", .text("the name of a consumer group")),
+                OptionDeclaration(CorrectionHeader.option, .boolean),
             ]
         } else {
             options += ["exactly-once", "keep-key"].map { OptionDeclaration($0, .boolean) }

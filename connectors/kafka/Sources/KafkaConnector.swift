@@ -57,6 +57,7 @@ public struct KafkaConnector: ConnectorFactory {
                 ),
                 StartPosition.option, OptionDeclaration("group", .text("the name of a consumer group")),
                 OptionDeclaration("pattern", .boolean), OptionDeclaration("tombstones", .boolean),
+                OptionDeclaration(CorrectionHeader.option, .boolean),
             ],
             needs: [KafkaConfiguration.brokersNeed, StartPosition.groupNeed],
             givesTime: true

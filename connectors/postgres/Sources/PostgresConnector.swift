@@ -38,6 +38,8 @@ package struct PostgresConnector: TableConnector {
 
     package init(_ context: ConnectorContext) { self.context = context }
 
+    package var isDatabase: Bool { true }
+
     private static func declaration(
         as roles: [ConnectorRole],
         count: ClosedRange<Int>,

@@ -94,6 +94,10 @@ struct ValueChain {
     /// Returns the next value, decoded for use by a function.
     mutating func next(in arena: inout Arena) throws(EvaluationError) -> Value? {
         guard let bytes = self.next() else { return nil }
+        return try Self.decode(bytes, in: &arena)
+    }
+
+    static func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
         do {
             return try ValueCodec.decode(bytes, in: &arena, text: .borrowed)
         } catch {

@@ -7,20 +7,35 @@ extension LookupTable {
     /// the number regardless of its formatting, but two strings must match exactly. `buffer` is scratch space for the
     /// key.
     func record(of key: Value, encodedIn buffer: inout ByteBuffer) throws(ValueWalkError) -> Bytes? {
+        try Self.record(of: key, encodedIn: &buffer) {
+            self.record(of: $0)
+        } spelled: {
+            self.entry(ofSpelledNumber: $0)?.record
+        }
+    }
+
+    /// Tries the spellings of a key, given the functions that look up an encoded key and an encoded number.
+    @inline(__always)
+    static func record(
+        of key: Value,
+        encodedIn buffer: inout ByteBuffer,
+        exact: (Bytes) -> Bytes?,
+        spelled: (Bytes) -> Bytes?
+    ) throws(ValueWalkError) -> Bytes? {
         buffer.removeAll()
         try ValueCodec.encodeKey(key, into: &buffer)
-        if let record = self.record(of: buffer.bytes) { return record }
+        if let record = exact(buffer.bytes) { return record }
         if key.isTextKey {
             guard let number = key.text.writtenNumber else { return nil }
             buffer.removeAll()
             try ValueCodec.encodeKey(number, into: &buffer)
-            return self.record(of: buffer.bytes)
+            return exact(buffer.bytes)
         }
         guard key.isNumber else { return nil }
-        if key.appendPlainTextKey(to: &buffer), let record = self.record(of: buffer.bytes) { return record }
+        if key.appendPlainTextKey(to: &buffer), let record = exact(buffer.bytes) { return record }
         buffer.removeAll()
         try ValueCodec.encodeKey(key, into: &buffer)
-        return self.record(ofSpelledNumber: buffer.bytes)
+        return spelled(buffer.bytes)
     }
 }
 

@@ -16,11 +16,24 @@ package final class LookupTable: @unchecked Sendable {
     /// The distributed map that backs this table, or nil if the table uses its own entries.
     let live: (any LiveTable)?
 
+    /// The source of the layers that replace this table's entries while a stream runs.
+    package let follower: (any TableFollower)?
+
+    /// Whether each record is a list of ``RowVersions``.
+    package let hasVersions: Bool
+
     static let headerBytes = 8
     static let tagBits: UInt64 = 16
 
-    init(entries: consuming ByteBuffer, slots: [UInt64], recordCount: Int, live: (any LiveTable)? = nil) {
-        self.live = live
+    init(
+        entries: consuming ByteBuffer,
+        slots: [UInt64],
+        recordCount: Int,
+        hasVersions: Bool = false,
+        live: (any LiveTable)? = nil,
+        follower: (any TableFollower)? = nil
+    ) {
+        (self.live, self.follower, self.hasVersions) = (live, follower, hasVersions)
         self.spelledNumbers = SpelledNumbers(entries: entries.bytes, of: slots)
         self.entries = entries
         self.slots = slots
@@ -29,6 +42,10 @@ package final class LookupTable: @unchecked Sendable {
 
     package convenience init(_ live: any LiveTable) {
         self.init(entries: ByteBuffer(), slots: [], recordCount: 0, live: live)
+    }
+
+    package convenience init(following follower: any TableFollower, hasVersions: Bool) {
+        self.init(entries: ByteBuffer(), slots: [], recordCount: 0, hasVersions: hasVersions, follower: follower)
     }
 
     package var byteCount: Int { self.entries.count + self.slots.count * MemoryLayout<UInt64>.stride }
@@ -42,12 +59,21 @@ package final class LookupTable: @unchecked Sendable {
         return record.count == 0 ? nil : record
     }
 
-    /// Returns the record whose key is a non-canonical string form of the given number, such as `07` for 7.
+    /// Returns the entry of an encoded key, whose record is empty if the key has been removed.
+    func entry(of key: Bytes) -> LookupEntry? {
+        Self.find(key, in: self.slots, self.entries.bytes).map { LookupEntry(self.entries.bytes, at: $0) }
+    }
+
+    /// Returns the entry whose key is a non-canonical string form of the given number, such as `07` for 7.
     ///
     /// `key` is the encoded number.
-    func record(ofSpelledNumber key: Bytes) -> Bytes? {
-        self.spelledNumbers.position(of: key, in: self.entries.bytes).map {
-            LookupEntry(self.entries.bytes, at: $0).record
+    func entry(ofSpelledNumber key: Bytes) -> LookupEntry? {
+        self.spelledNumbers.position(of: key, in: self.entries.bytes).map { LookupEntry(self.entries.bytes, at: $0) }
+    }
+
+    func forEachEntry<Failure: Error>(_ body: (LookupEntry) throws(Failure) -> Void) throws(Failure) {
+        for slot in self.slots where slot != 0 {
+            try body(LookupEntry(self.entries.bytes, at: Int(slot >> Self.tagBits) - 1))
         }
     }
 

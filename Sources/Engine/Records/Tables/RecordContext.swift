@@ -13,6 +13,9 @@ package final class RecordContext {
 
     /// The distributed maps, in the order of the program's references to them.
     private let maps: [LiveTableSlot]
+    /// The view of each table that changes or has versions.
+    private let layered: [TableLayers?]
+
     let sides: [SideStream]
 
     /// The message that is being processed, or nil for a record from a file.
@@ -37,6 +40,7 @@ package final class RecordContext {
     init(tables: [LookupTable], sides: [SideStream] = [], lacksOrigins: Bool = false) {
         self.lacksOrigins = lacksOrigins
         self.tables = tables
+        self.layered = tables.map { $0.follower != nil || $0.hasVersions ? TableLayers($0) : nil }
         self.maps = tables.compactMap(\.live).map { LiveTableSlot($0) }
         self.sides = sides
     }
@@ -163,16 +167,21 @@ package final class RecordContext {
                 at: range
             )
         }
+        let (layers, key) = unsafe (self.layered[Int(table.bits)], arguments[1])
+        do { try layers?.update(for: self.time) } catch { throw EvaluationError(error, at: range) }
         let found: Bytes?
         do {
-            found = try self.tables[Int(table.bits)].record(of: unsafe arguments[1], encodedIn: &self.key)
+            found =
+                if let layers { try layers.record(of: key, at: self.time, encodedIn: &self.key) } else {
+                    try self.tables[Int(table.bits)].record(of: key, encodedIn: &self.key)
+                }
         } catch {
             throw EvaluationError(error.code(operation: "lookup", expected: "a key"), at: range)
         }
         guard let record = found else { return unsafe arguments.count > 2 ? arguments[2] : .nil }
         do {
-            // Strings can point into the table, because it outlives every function that uses it.
-            return try ValueCodec.decode(record, in: &arena, text: .borrowed)
+            // Strings can point into a table that outlives every function that uses it.
+            return try ValueCodec.decode(record, in: &arena, text: layers == nil ? .borrowed : .copied)
         } catch {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
         }
@@ -288,6 +297,9 @@ package struct SplitOrigin: Hashable, Sendable {
 
     /// The location of the file, or nil for any other source.
     let place: SplitPlace?
+
+    /// The rank of the split in a ``MergePosition``.
+    package var rank: UInt32 = 0
 
     /// Creates an origin.
     ///

@@ -189,6 +189,7 @@ extension Machine where Host: ~Copyable {
             if let value = try unsafe self.jobData?.perform(builtin, buffer, at: range, in: &self.workspace.arena) {
                 return value
             }
+            if try unsafe self.notes?.perform(builtin, buffer, at: range) == true { return .nil }
             return try unsafe self.host.perform(builtin, buffer, at: range, in: &self.workspace.arena)
         } catch {
             throw error.code

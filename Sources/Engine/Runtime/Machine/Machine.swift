@@ -84,6 +84,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     /// such data.
     let jobData: (any JobDataCalls)?
 
+    /// The counters and the log of a stream's subtask, or nil if its functions use neither.
+    var notes: FunctionNotes?
+
     /// The host's cursor for appending emitted pairs directly, or `noPairs` if the host has none.
     private(set) var pairCursor: UnsafeMutablePointer<PairCursor>
     /// A placeholder cursor that rejects all pairs.
@@ -162,6 +165,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         if !self.pendingErrors.isEmpty { self.forgetPending() }
         if !self.streams.isEmpty { self.streams.removeAll(keepingCapacity: true) }
         if !self.held.isEmpty { self.held.removeAll() }
+        self.notes?.commit()
         // Clear any stale value, which would otherwise be a dangling pointer for the garbage collector to follow.
         if self.thrown.bits != 0 { self.thrown = .nil }
     }

@@ -82,6 +82,8 @@ package final class ExternalSourceStage: SourceStage {
     private let source: any ExternalSource
     private let channel: ExternalChannel
     private let skipsErrors: Bool
+    /// Whether the program has not chosen when a split is idle; see ``StreamNotice/resumed``.
+    private let reportsResumption: Bool
     private let deadLetters: OutputBlock?
     private var splits: [SplitState] = []
     private var input = Input.none
@@ -99,9 +101,10 @@ package final class ExternalSourceStage: SourceStage {
         channel: ExternalChannel,
         order: TimeOrder,
         onError: ErrorPolicy,
+        reportsResumption: Bool = false,
         deadLetters: OutputBlock?
     ) {
-        self.source = source
+        (self.source, self.reportsResumption) = (source, reportsResumption)
         self.channel = channel
         self.clock = WatermarkTracker(order)
         self.skipsErrors = onError != .fail
@@ -112,7 +115,15 @@ package final class ExternalSourceStage: SourceStage {
 
     package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
         self.splits.append(SplitState(name: name))
-        return self.clock.addSplit(latest: latest)
+        let number: Int = self.clock.addSplit(latest: latest)
+        // A split that is behind the restored watermark was idle when the checkpoint was taken.
+        let sent: Int64 = self.channel.sentWatermark
+        if sent != WatermarkTracker.none, sent != WatermarkTracker.end,
+            latest == WatermarkTracker.none ? isOfMessages : latest - self.clock.bound - 1 < sent
+        {
+            self.clock.pause(number)
+        }
+        return number
     }
 
     package func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
@@ -140,6 +151,7 @@ package final class ExternalSourceStage: SourceStage {
 
     package func begin(_ block: SourceBlock, of split: Split, number: Int) throws(EngineError) {
         self.input = .block(split: number, position: block.position)
+        if self.reportsResumption, self.clock.resume(number) { self.pass(.resumed) }
         self.source.setLatestTimes { [unowned self] _ in
             (0...number).reduce(.min) { max($0, self.clock.latest(of: $1)) }
         }
@@ -148,6 +160,11 @@ package final class ExternalSourceStage: SourceStage {
 
     package func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) throws(EngineError) {
         self.input = .messages(messages, numbers: numbers)
+        if self.reportsResumption, self.clock.pausedCount > 0,
+            (0..<messages.count).count(where: { self.clock.resume(numbers[messages[$0].split]) }) > 0
+        {
+            self.pass(.resumed)
+        }
         self.source.setLatestTimes { [unowned self] in self.clock.latest(of: numbers[$0]) }
         try self.source.begin(messages) { [weak self] in self?.splitName(numbers[$0]) ?? "" }
     }
@@ -218,6 +235,7 @@ package final class ExternalSourceStage: SourceStage {
     }
 
     package func pass(clock now: Int64) throws(EngineError) { try self.flush(before: .tick(now)) }
+    package func pass(_ notice: StreamNotice) { self.channel.broadcast(.notice(notice)) }
     package func barrier(_ checkpoint: Int64) throws(EngineError) { try self.flush(before: .barrier(checkpoint)) }
     package func end() throws(EngineError) { try self.flush(before: .end) }
 

@@ -159,6 +159,9 @@ package protocol ExternalOperator: AnyObject {
     /// The output watermark, which is valid once `step` has returned false.
     var watermark: Int64 { get }
 
+    /// Returns the earliest event time of a row that the operator has held back, or the maximum value.
+    func earliestOutput() throws(EngineError) -> Int64
+
     /// Snapshots the state for a checkpoint, and returns its pieces in restore order.
     ///
     /// Pieces with the same name must be adjacent, and in the order in which they were written.
@@ -174,6 +177,10 @@ package protocol ExternalOperator: AnyObject {
 
     var metrics: ExternalMetrics { get }
     var rejectedExamples: [RejectedRecord] { get }
+}
+
+extension ExternalOperator {
+    package func earliestOutput() -> Int64 { .max }
 }
 
 /// The cumulative counters and the current state size of an ``ExternalOperator``.

@@ -136,6 +136,8 @@ struct RecordProbe {
         if record.has(.map) { self.noteFields(of: record) }
         guard isDropped, let trace = self.functions.trace else { return }
         machine.beginCalls()
+        machine.notes?.isMuted = true
+        defer { machine.notes?.isMuted = false }
         // The map function has already reported any error in these steps.
         guard let count = try? machine.call(trace, record), count.has(.integer) else { return }
         self.sample.droppingSteps |= 1 << count.integer

@@ -26,6 +26,7 @@ package protocol SourceStage: AnyObject {
     func advance(isComplete: Bool, isForced: Bool) throws(EngineError)
     func endTime() throws(EngineError)
     func pass(clock now: Int64) throws(EngineError)
+    func pass(_ notice: StreamNotice)
     func barrier(_ checkpoint: Int64) throws(EngineError)
     func end() throws(EngineError)
     var isFull: Bool { get }
@@ -93,6 +94,7 @@ package final class MapSourceStage: SourceStage {
     }
     package func endTime() { self.stage.endTime() }
     package func pass(clock now: Int64) { self.stage.pass(clock: now) }
+    package func pass(_ notice: StreamNotice) { self.stage.pass(notice) }
     package func barrier(_ checkpoint: Int64) { self.stage.barrier(checkpoint) }
     package func end() { self.stage.end() }
     package var isFull: Bool { self.stage.isFull }

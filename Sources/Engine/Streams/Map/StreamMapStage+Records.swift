@@ -24,6 +24,7 @@ extension StreamMapStage {
             else { return true }
             left -= 1
             self.metrics.records += 1
+            self.position = MergePosition(time: clock.latest, rank: self.splitRanks[split])
             self.beginDecoded()
             do throws(EvaluationError) {
                 try self.functions.callMap(&self.machine, box)
@@ -71,6 +72,14 @@ extension StreamMapStage {
         }
     }
 
+    /// Gives the current record the position of its split, unless an earlier stage has given it one.
+    @inline(__always)
+    mutating func setPosition(in split: Int) {
+        guard self.functions.sendsPositions else { return }
+        if case .records = self.input { return }
+        self.position = MergePosition(time: self.clock.latest(of: split), rank: self.splitRanks[split])
+    }
+
     /// Sends a key-value pair downstream as an individual record, without pre-aggregation.
     @inline(__always)
     mutating func ship(_ index: Int, time: Int64, record: Bytes?) {
@@ -90,19 +99,24 @@ extension StreamMapStage {
         let encoding = stored ?? self.buffer.bytes
         let isFormatted = self.functions.formatsRecords
         let start = isFormatted ? FormattedRecords.headerBytes : TimedRow.valueOffset
+        let (end, extra) = (start &+ encoding.count, self.functions.sendsPositions ? MergePosition.byteCount : 0)
         let target = unsafe self.rows.append(
             key,
             hash: key.hash,
             longKey: longKey,
-            payloadBytes: start &+ encoding.count &+ (trailer?.count ?? 0),
+            payloadBytes: end &+ extra &+ (trailer?.count ?? 0),
             form: isFormatted ? FormattedRecords.form : .states
         )
         unsafe target.storeBytes(of: time.littleEndian, as: Int64.self)
-        if !isFormatted { unsafe TimedRow.writeLengths(ofValue: encoding.count, in: target) }
+        if !isFormatted { unsafe TimedRow.writeLengths(ofValue: encoding.count, positionBytes: extra, in: target) }
         unsafe (target + start).copyMemory(from: encoding.start, byteCount: encoding.count)
+        if extra > 0 {
+            unsafe target.storeBytes(of: self.position.time.littleEndian, toByteOffset: end, as: Int64.self)
+            unsafe target.storeBytes(of: self.position.rank.littleEndian, toByteOffset: end &+ 8, as: UInt32.self)
+        }
         if let trailer {
             self.hasIntegerKeys = key.integer != nil
-            unsafe (target + start + encoding.count).copyMemory(from: trailer.start, byteCount: trailer.count)
+            unsafe (target + end + extra).copyMemory(from: trailer.start, byteCount: trailer.count)
         }
     }
 

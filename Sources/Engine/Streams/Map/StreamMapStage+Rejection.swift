@@ -33,6 +33,7 @@ extension StreamMapStage {
     ) throws(EngineError) {
         let place = box.place
         self.context.takeBack()
+        self.machine.notes?.rollBack()
         guard self.policy.passes(over: error(place)) else { throw error(place) }
         self.machine.host.truncateToMark()
         self.metrics.rejected += 1

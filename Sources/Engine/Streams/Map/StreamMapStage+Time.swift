@@ -15,6 +15,8 @@ extension StreamMapStage {
         let box = SplitDecoder(self.decode, place: origin?.place)
         box.decoder.begin(block, of: split)
         var earliest: Int64?
+        self.machine.notes?.isMuted = true
+        defer { self.machine.notes?.isMuted = false }
         for _ in 0..<(isEarliest ? block.count : 1) {
             self.machine.beginRecord()
             guard let hasRecord = try? box.decoder.next(in: &self.machine.workspace.arena) else { continue }

@@ -10,6 +10,7 @@ extension StreamMapStage {
         let split = self.context.begin(message)
         let name = self.splitName(split)
         self.metrics.records += 1
+        self.setPosition(in: split)
         guard self.context.deliversTombstones() else { return try self.applyRule(to: message, in: split) }
         let box = self.messageDecoder
         self.machine.workspace.arena.reset()

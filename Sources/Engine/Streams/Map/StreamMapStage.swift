@@ -22,10 +22,13 @@ package struct StreamMapStage: ~Copyable {
     let messageDecoder: SplitDecoder
     var context: StageContext
     private var splitNames: [String] = []
+    private(set) var splitRanks: [UInt32] = []
+    /// The position of the current record.
+    var position: MergePosition = .first
     package var clock: WatermarkTracker
     var input = StreamMapInput.none
 
-    private(set) var tables: OpenTables
+    var tables: OpenTables
     private let tableBytesLimit: Int
 
     /// The time slice that the buffered key-value pairs belong to.
@@ -37,11 +40,11 @@ package struct StreamMapStage: ~Copyable {
 
     /// Whether the last record with metadata was routed by an integer, which a tombstone must then follow.
     var hasIntegerKeys = false
-    private var ready: [RoutedElement] = []
-    private var readyBytes = 0
+    var ready: [RoutedElement] = []
+    var readyBytes = 0
 
-    package private(set) var sentWatermark = WatermarkTracker.none
-    private var hasSentIdle = false
+    package internal(set) var sentWatermark = WatermarkTracker.none
+    var hasSentIdle = false
     var buffer = ByteBuffer()
     var kernel: LineKernel
 
@@ -62,7 +65,7 @@ package struct StreamMapStage: ~Copyable {
     static let recordsPerStep = 64
 
     /// The memory limit for pre-aggregated time slices that stay buffered because no window needs them yet.
-    private static let heldBytesLimit = 256 << 20
+    static let heldBytesLimit = 256 << 20
     private static let fullBytes = 1 << 20
 
     init(
@@ -108,6 +111,7 @@ package struct StreamMapStage: ~Copyable {
         isOfMessages: Bool = false
     ) -> Int {
         self.splitNames.append(name)
+        self.splitRanks.append(origin?.rank ?? 0)
         self.context.addSplit(origin)
         let warnings = self.machine.workspace.limits.warnings
         self.decoders.append(
@@ -230,6 +234,7 @@ package struct StreamMapStage: ~Copyable {
     /// Processes a record that a keyed stage emitted.
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
         let time = records.time(index)
+        self.position = records.position(index)
         if let metadata = records.metadata(index), try self.takeTombstone(metadata, time: time) { return true }
         let place = RecordPlace(resource: self.splitNames[0], offset: Int64(index))
         // Lateness depends on the slice, which must be that of this record and not of the previous one.
@@ -306,6 +311,7 @@ package struct StreamMapStage: ~Copyable {
             self.metrics.records += 1
             let time = try self.time(box, sourceTime)
             if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
+            self.setPosition(in: split)
             try self.map(box, time: time)
         } catch {
             try self.reject(box, error)
@@ -387,7 +393,7 @@ package struct StreamMapStage: ~Copyable {
     package mutating func handOverTables() { self.tables.handOver() }
 
     /// Sends every time slice that starts at or before the given time, oldest first.
-    private mutating func drainSlices(upTo time: Int64) {
+    mutating func drainSlices(upTo time: Int64) {
         if self.tables.areHandedOver { self.flushRows(as: .timed) }
         for (destination, tables) in self.tables.takeShipped(through: time) {
             self.metrics.shippedRows += tables.rowCount
@@ -431,65 +437,5 @@ package struct StreamMapStage: ~Copyable {
         self.takePairs()
         self.drainSlices(upTo: .max)
         self.flushRows(as: .timed)
-    }
-
-    // MARK: Watermarks
-
-    /// Sends the current watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
-    ///
-    /// `isComplete` means that no more splits will be added.
-    package mutating func advance(isComplete: Bool, isForced: Bool) {
-        let watermark = self.clock.advance(isComplete: isComplete)
-        self.pass(watermark, isIdle: self.clock.isFullyIdle, isForced: isForced)
-    }
-
-    /// Sends the given watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
-    package mutating func pass(_ watermark: Int64, isIdle: Bool, isForced: Bool) {
-        self.takePairs()
-        // Individual records must not stay buffered, because a late record fires its windows immediately.
-        self.flushRows(as: .timed)
-        if watermark > self.sentWatermark {
-            guard isForced || self.windows.mayFire(between: self.sentWatermark, and: watermark) else { return }
-            let isLarge = self.tables.bytes > Self.heldBytesLimit
-            self.drainSlices(upTo: isLarge ? watermark : self.windows.lastTimeFired(by: watermark))
-            self.flushRows(as: .timed)
-            self.sentWatermark = watermark
-            self.hasSentIdle = false
-            self.ready.append(RoutedElement(destination: nil, element: .watermark(watermark)))
-        } else if isIdle, !self.hasSentIdle {
-            self.drain()
-            self.hasSentIdle = true
-            self.ready.append(RoutedElement(destination: nil, element: .idle))
-        } else if self.hasSentIdle, !isIdle {
-            // The subtask is active again. Repeating the unchanged watermark clears its idle status downstream.
-            self.hasSentIdle = false
-            self.ready.append(RoutedElement(destination: nil, element: .watermark(self.sentWatermark)))
-        }
-    }
-
-    /// Sends all buffered data, followed by a tick with the current time.
-    package mutating func pass(clock now: Int64) {
-        self.drain()
-        self.ready.append(RoutedElement(destination: nil, element: .tick(now)))
-    }
-
-    /// Sends all buffered data, followed by the barrier of a checkpoint.
-    package mutating func barrier(_ checkpoint: Int64) {
-        self.drain()
-        self.tables.noteBarrier()
-        self.ready.append(RoutedElement(destination: nil, element: .barrier(checkpoint)))
-    }
-
-    package mutating func end() {
-        self.drain()
-        self.ready.append(RoutedElement(destination: nil, element: .end))
-    }
-
-    package mutating func takeReady() -> [RoutedElement] {
-        defer {
-            self.ready = []
-            self.readyBytes = 0
-        }
-        return self.ready
     }
 }

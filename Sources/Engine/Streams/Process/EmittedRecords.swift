@@ -12,7 +12,13 @@ package final class EmittedRecords {
         let keyCount: Int
         let count: Int
         let time: Int64
+        let position: MergePosition
+        let pane: Int64
     }
+
+    /// The position and the pane of the records that are appended next; see ``CorrectionHeader``.
+    var position: MergePosition = .first
+    var pane: Int64 = 0
 
     private var buffer = ByteBuffer(capacity: 64 << 10)
     private var entries: [Entry] = []
@@ -28,6 +34,16 @@ package final class EmittedRecords {
     private static let keptBytes = 4 << 20
 
     package func time(_ index: Int) -> Int64 { self.entries[index].time }
+    func position(_ index: Int) -> MergePosition { self.entries[index].position }
+    func pane(_ index: Int) -> Int64 { self.entries[index].pane }
+
+    @inline(__always)
+    private func addEntry(start: Int, keyCount: Int, time: Int64) {
+        let count: Int = self.buffer.count - start - keyCount
+        self.entries.append(
+            Entry(start: start, keyCount: keyCount, count: count, time: time, position: self.position, pane: self.pane)
+        )
+    }
 
     /// Returns the encoded key of the record at the given index, or nil if keys are not retained.
     func key(_ index: Int) -> Bytes? {
@@ -59,7 +75,7 @@ package final class EmittedRecords {
         let start = self.buffer.count
         if let key { self.buffer.append(key) }
         self.buffer.append(record)
-        self.entries.append(Entry(start: start, keyCount: key?.count ?? 0, count: record.count, time: time))
+        self.addEntry(start: start, keyCount: key?.count ?? 0, time: time)
     }
 
     package func append(_ record: Value, time: Int64, key: Bytes?) throws(ValueWalkError) {
@@ -71,9 +87,7 @@ package final class EmittedRecords {
             self.buffer.truncate(to: start)
             throw error
         }
-        let keyCount = key?.count ?? 0
-        let count = self.buffer.count - start - keyCount
-        self.entries.append(Entry(start: start, keyCount: keyCount, count: count, time: time))
+        self.addEntry(start: start, keyCount: key?.count ?? 0, time: time)
     }
 
     /// Appends the timestamped records from a batch of unaggregated rows, dropping their keys.

@@ -105,7 +105,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         self.key = key
         self.keyBytes.removeAll()
         if let keyEncoding { self.keyBytes.append(keyEncoding) }
-        self.time = time
+        (self.time, self.context.time) = (time, time)
         self.cause = cause
         (self.kept, self.hasDecodedKept) = (state, false)
         self.discardChanges()

@@ -108,7 +108,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    private static func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
+    static func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
         do {
             return try ValueCodec.decode(bytes, in: &arena, text: .borrowed)
         } catch {

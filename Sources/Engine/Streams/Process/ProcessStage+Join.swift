@@ -65,6 +65,9 @@ struct JoinProgress {
     /// Whether a record has been only partially joined.
     fileprivate(set) var isOpen = false
 
+    /// Whether the record's matches in the history, and those in the store, remain to be read.
+    fileprivate var searches = (history: false, store: false)
+
     /// Lower bounds on the event times of all left records and of all right records.
     var earliest = SIMD2<Int64>(repeating: .max)
 
@@ -121,21 +124,47 @@ extension ProcessStage where Store: ~Copyable {
                 return true
             }
             self.joining.earliest[record.isRight ? 1 : 0] = min(self.joining.earliest[record.isRight ? 1 : 0], time)
-            if isLate || firstRetained > times.upperBound { self.lateCount += 1 }
-            guard firstRetained <= times.upperBound else {
-                do { if isNeeded { try store.add(record, expiry: lastMatch) } } catch { throw .spill(error) }
-                return true
+            let hasRetained: Bool = firstRetained <= times.upperBound
+            self.joining.searches = (isBehind && self.history != nil, hasRetained)
+            if let history = self.history {
+                let expired = times.lowerBound...max(min(firstRetained - 1, times.upperBound), times.lowerBound)
+                if isBehind, history.hasForgotten(expired) {
+                    try self.refuse(record.encoding, at: time, of: key, .forgotten)
+                    return true
+                }
+                if isBehind { history.find(key, times: expired) }
+            } else if isLate || !hasRetained {
+                self.lateCount += 1
             }
-            do { try store.findMatches(isRight: !record.isRight, times: firstRetained...times.upperBound) } catch {
+            do {
+                if hasRetained {
+                    try store.findMatches(isRight: !record.isRight, times: firstRetained...times.upperBound)
+                }
+            } catch {
                 throw .spill(error)
             }
             self.joining.isOpen = true
         }
         guard try self.makePairs(with: record, of: key, in: store, operation.function) else { return false }
         self.joining.isOpen = false
-        do { if isNeeded { try store.add(record, expiry: lastMatch) } } catch { throw .spill(error) }
-        do { if !isLate { try store.countIfUnmatched(record, isBuffered: isNeeded) } } catch { throw .spill(error) }
+        try self.history?.append(key, time: time) { $0.append(pair) }
+        do throws(SpillError) {
+            if isNeeded { try store.add(record, expiry: lastMatch) }
+            if !isLate, self.joining.searches.store { try store.countIfUnmatched(record, isBuffered: isNeeded) }
+        } catch {
+            throw .spill(error)
+        }
         return true
+    }
+
+    /// Returns the next match of a record, starting with those that have expired.
+    private mutating func nextMatch(of record: JoinRecord, in store: any JoinStore) throws(EngineError) -> JoinRecord? {
+        while self.joining.searches.history, let row = try self.history?.next() {
+            let match = try JoinRecord(pair: row.payload, at: row.time)
+            if match.isRight != record.isRight { return match }
+        }
+        self.joining.searches.history = false
+        do { return self.joining.searches.store ? try store.nextMatch() : nil } catch { throw .spill(error) }
     }
 
     private mutating func checkType(of key: StateKey, isRight: Bool, at range: SourceRange) throws(EngineError) {
@@ -194,6 +223,7 @@ extension ProcessStage where Store: ~Copyable {
             + "drop fields before the join"
         let code = EvaluationError.Code.invalidArgument(operation: "join", reason: reason)
         let error = EvaluationError(code, at: operation.range)
+        self.machine.beginRecord()
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
         try self.reject(key, error, mark, at: record.time, [record.encoding])
     }
@@ -208,9 +238,7 @@ extension ProcessStage where Store: ~Copyable {
         _ function: FunctionIndex
     ) throws(EngineError) -> Bool {
         while self.joining.pairsLeft > 0, self.emitted.byteCount <= Self.emittedBytesPerStep {
-            let match: JoinRecord?
-            do { match = try store.nextMatch() } catch { throw .spill(error) }
-            guard let match else { return true }
+            guard let match = try self.nextMatch(of: record, in: store) else { return true }
             let (left, right) = record.isRight ? (match, record) : (record, match)
             self.joining.pairsLeft -= 1
             try self.makePair(left, right, at: max(left.time, right.time), of: key, function)

@@ -215,12 +215,16 @@ extension ProcessStage where Store: ~Copyable {
             keyCount: 0,
             content: EncodedState([ProcessSnapshot.chunk(ofStageAt: self.watermark)])
         )
+        // The pieces of the other stores have the indexes up to 2.
+        let waiting: [StatePiece] = try self.waiting.sorter?.freeze(checkpoint, firstIndex: 3) ?? []
+        let history: [StatePiece] = try self.history?.freeze(checkpoint, firstIndex: 5) ?? []
         do {
             let rows = try self.joinStore?.freeze(checkpoint, firstIndex: 1)
             let keys = if let rows { rows } else { try self.pieces.freeze(&self.store, checkpoint, firstIndex: 1) }
             let keyCount = self.storeMetrics.keyCount
             let timers: [StatePiece] = try self.clockTimers?.freeze(checkpoint, firstIndex: 2) ?? []
-            return StageSnapshot(pieces: [stage] + keys + timers, keyCount: keyCount, watermark: self.watermark)
+            let pieces: [StatePiece] = [stage] + keys + timers + waiting + history
+            return StageSnapshot(pieces: pieces, keyCount: keyCount, watermark: self.watermark)
         } catch {
             throw .spill(error)
         }
@@ -231,6 +235,8 @@ extension ProcessStage where Store: ~Copyable {
         self.pieces.settle(checkpoint, isStored: isStored)
         self.clockTimers?.pieces.settle(checkpoint, isStored: isStored)
         self.joinStore?.settle(checkpoint, isStored: isStored)
+        self.waiting.sorter?.settle(checkpoint, isStored: isStored)
+        self.history?.settle(checkpoint, isStored: isStored)
     }
 
     /// Reserves capacity in the state store for the approximate number of keys that this subtask will restore.
@@ -241,7 +247,9 @@ extension ProcessStage where Store: ~Copyable {
     /// Restores this subtask's keys from a snapshot, which may have been written by any subtask at any parallelism.
     ///
     /// - Throws: An error if the bytes are not a snapshot of a keyed stage or the disk is full.
-    package mutating func restore(_ snapshot: [UInt8]) throws(EngineError) {
+    package mutating func restore(_ snapshot: [UInt8], of piece: String = "") throws(EngineError) {
+        if LateHistory.owns(piece: piece) { return try self.history?.restore(snapshot) ?? () }
+        if piece.hasPrefix(RecordSorter.pieceName) { return try self.waiting.sorter?.restore(snapshot) ?? () }
         try StateReader.read(snapshot, of: "keys") { bytes in
             do {
                 let magic: UInt32? = bytes.count >= 4 ? bytes.littleEndian(UInt32.self, at: 0) : nil
@@ -263,6 +271,8 @@ extension ProcessStage where Store: ~Copyable {
     ///
     /// This subtask must have been the only one to restore these pieces, and must have restored them in full.
     package mutating func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
+        try self.waiting.sorter?.finishRestoring(keeping: pieces)
+        _ = try self.history?.finishRestoring(keeping: pieces)
         do {
             if let joinStore = self.joinStore { return try joinStore.finishRestoring(keeping: pieces) }
             for piece in pieces where piece.name == KeyedPieces.name {

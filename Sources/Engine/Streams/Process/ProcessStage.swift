@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
-package import WireFormat
+internal import WireFormat
 
 /// The compiled operation that a stage applies to each record.
 enum ProcessOperation: Sendable {
@@ -9,6 +9,7 @@ enum ProcessOperation: Sendable {
     case deduplicate(within: Int64, kept: Int64)
     case process(onEvent: FunctionIndex, onTimer: FunctionIndex?, timeToLive: Int64?)
     case join(JoinOperation)
+    case pattern(CompiledPattern)
 }
 
 /// The key, metadata and time settings of a keyed stage, which are independent of the stage's operation.
@@ -29,9 +30,15 @@ struct ProcessSettings: Sendable {
 
     /// The destination for clock timers that do not fit in memory.
     var clockSpill: KeyedSpill?
+
+    /// Whether records wait for the watermark, and are processed in the order of their event times.
+    var isOrdered: Bool = false
+    /// Whether the stored input is merged by ``MergePosition``.
+    var merges: Bool = false
+    var range = SourceRange(start: 0, end: 0)
 }
 
-/// One subtask of a keyed stage, which processes records in arrival order and fires timers as event time advances.
+/// One subtask of a keyed stage, which processes one record at a time and fires timers as event time advances.
 ///
 /// ## Call sequence
 /// Call `receive`, `advance` and `pollClock` in any order. After `receive` and `advance`, call `step` until it returns
@@ -49,7 +56,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let joinStore: (any JoinStore)?
     let routing: Routing
     let subtask: Int
-    private(set) var watermark: Int64 {
+    var watermark: Int64 {
         get { self.machine.host.watermark }
         set { self.machine.host.watermark = newValue }
     }
@@ -60,10 +67,16 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The batch that is being processed.
     ///
     /// `offset` is the start of its next row.
-    private var batch: RecordBatch?
-    private var offset = 0
+    var batch: RecordBatch?
+    var offset = 0
+    var waiting: WaitingInput
+    /// The records and timers that have been processed, or nil if late records are dropped or change nothing.
+    let history: LateHistory?
+    /// The records that an ordered stage has dropped, as lines for the `:late` sink.
+    package let late = OutputBlock()
+    var matches = PartialMatches()
     var keyEncoding = ByteBuffer()
-    private var times = ByteBuffer()
+    var times = ByteBuffer()
 
     /// The arena for decoding the key of a rejected or sampled record.
     var keyArena = Arena(limitBytes: 2 << 20)
@@ -75,11 +88,11 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The progress made in joining the record at ``offset``.
     var joining = JoinProgress()
 
-    /// The number of records that reached a join after some of their matches may have expired.
+    /// The number of records that were dropped as late, or whose matches or duplicates may have expired.
     package internal(set) var lateCount = 0
 
     /// The number of records that were dropped as duplicates.
-    package private(set) var duplicateCount = 0
+    package internal(set) var duplicateCount = 0
     package private(set) var rejectedCount = 0
 
     /// The number of records that were dropped for a nil key, and of pairs for which a join function returned nil.
@@ -121,6 +134,8 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         machine: consuming Machine<ProcessHost>,
         store: consuming Store,
         joinStore: (any JoinStore)?,
+        sorter: RecordSorter?,
+        history: LateHistory?,
         routing: Routing,
         subtask: Int,
         deadLetters: OutputBlock?
@@ -133,6 +148,8 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.store = store
         self.decoded = DecodedStates(stateBytes: settings.stateBytes)
         self.joinStore = joinStore
+        self.waiting = WaitingInput(sorter: sorter, frontier: settings.merges ? .first : .last)
+        self.history = history
         self.routing = routing
         self.subtask = subtask
     }
@@ -146,12 +163,19 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
 
     package var storeMetrics: StoreMetrics {
-        if let joinStore = self.joinStore { return joinStore.metrics }
+        let own: StoreMetrics =
+            self.joinStore?.metrics
+            ?? StoreMetrics(
+                keyCount: self.store.keyCount,
+                memoryBytes: self.store.bytes + self.decoded.byteCount + (self.clockTimers?.store.bytes ?? 0),
+                diskBytes: self.store.diskBytes + (self.clockTimers?.store.diskBytes ?? 0),
+                spills: self.store.spills
+            )
         return StoreMetrics(
-            keyCount: self.store.keyCount,
-            memoryBytes: self.store.bytes + self.decoded.byteCount + (self.clockTimers?.store.bytes ?? 0),
-            diskBytes: self.store.diskBytes + (self.clockTimers?.store.diskBytes ?? 0),
-            spills: self.store.spills
+            keyCount: own.keyCount,
+            memoryBytes: own.memoryBytes + (self.waiting.sorter?.memoryBytes ?? 0),
+            diskBytes: own.diskBytes + (self.waiting.sorter?.diskBytes ?? 0) + (self.history?.metrics.diskBytes ?? 0),
+            spills: own.spills
         )
     }
 
@@ -159,30 +183,10 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     // MARK: Input
 
-    /// Accepts a batch of records, which subsequent calls to ``step()`` process.
-    package mutating func receive(_ batch: RecordBatch) {
-        self.batch = batch
-        self.offset = 0
-        self.joining.prefetchedOffset = 0
-    }
-
-    /// Whether the stage is between two records, so that the remaining input can be checkpointed separately.
-    ///
-    /// This is false while a record is partially joined.
-    package var isBetweenRecords: Bool { !self.joining.isOpen }
-
     /// Returns the received but unprocessed records as a channel state chunk, or nil if there are none.
     package func waitingRecords(asOfChannel channel: Int) -> [UInt8]? {
         guard let batch = self.batch, self.offset < batch.count else { return nil }
         return ChannelSnapshot.chunk(ofRecords: batch, from: self.offset, channel: channel)
-    }
-
-    /// Advances the watermark.
-    ///
-    /// Subsequent calls to ``step()`` fire the timers that are due.
-    package mutating func advance(to watermark: Int64) {
-        if watermark == WatermarkTracker.end { self.clockTimers?.beginRound(upTo: .max, watermark: self.watermark) }
-        self.watermark = max(self.watermark, watermark)
     }
 
     /// Restores the watermark from a checkpoint.
@@ -207,6 +211,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
             try self.takeRows(of: batch)
             return true
         }
+        if try self.releaseSome() { return true }
         if self.watermark == WatermarkTracker.none { return false }
         if try self.fireSome() { return true }
         return try self.dropSome()
@@ -221,14 +226,15 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
             }
             if self.offset >= self.joining.prefetchedOffset { self.prefetchKeys(of: batch, from: self.offset) }
             let row = unsafe RecordRow(batch.base + self.offset)
-            let payload = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
             let (time, record, trailer): (Int64, Bytes, Bytes)
             do {
-                let timed = try TimedRow(payload)
+                let timed = try TimedRow(row)
                 (time, record, trailer) = (timed.time, try timed.onlyValue, timed.record)
+                self.emitted.position = timed.position
             } catch {
                 throw .corrupt("cannot decode a record of a keyed stage: \(error)")
             }
+            if self.settings.isOrdered, try self.reach(time) { return }
             let longKey = unsafe row.keyBytes > 0 ? row.key : nil
             let key = unsafe StateKey(KeyWords(a: row.a, b: row.b), longKey: longKey)
             try self.spilling { store throws(SpillError) in try store.fetch(key) }
@@ -265,14 +271,13 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
             return true
         }
         if self.settings.nilKeys != .match, try self.takeNilKey(record, metadata, at: time, of: key) { return true }
+        if self.settings.isOrdered, try !self.admit(record, at: time, of: key) { return true }
         switch self.operation {
         case .pass: self.pass(record, metadata, at: time, of: key)
         case .deduplicate(let within, let kept):
-            guard self.isFirst(key, at: time, within: within, kept: kept) else {
-                self.duplicateCount += 1
-                return true
-            }
+            guard try self.isFirst(record, at: time, of: key, within: within, kept: kept) else { return true }
             self.pass(record, metadata, at: time, of: key)
+        case .pattern(let pattern): try self.match(record, metadata, at: time, of: key, pattern)
         case .join(let operation): return try self.join(record, at: time, of: key, operation)
         case .process(let onEvent, _, _): return try self.process(record, metadata, at: time, of: key, onEvent)
         }
@@ -292,35 +297,6 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         return self.keyEncoding.bytes
     }
 
-    // MARK: Duplicates
-
-    /// Returns true if no emitted record with the given key is less than `within` milliseconds from `time`.
-    ///
-    /// The key's state holds the event times of the emitted records.
-    private mutating func isFirst(_ key: StateKey, at time: Int64, within: Int64, kept: Int64) -> Bool {
-        self.times.removeAll()
-        var latest = time
-        if let state = self.store.state(of: key) {
-            for offset in stride(from: 0, to: state.value.count - 7, by: 8) {
-                let passed = state.value.littleEndian(Int64.self, at: offset)
-                if abs(passed - time) < within { return false }
-                guard !self.isPassed(passed + kept) else { continue }
-                self.times.append(littleEndian: passed)
-                latest = max(latest, passed)
-            }
-        }
-        // The record is so late that the state needed to detect duplicates has already expired.
-        guard !self.isPassed(time + kept) else { return true }
-        self.times.append(littleEndian: time)
-        self.store.setState(of: key, to: self.times.bytes, writtenAt: latest)
-        return true
-    }
-
-    /// Returns whether the watermark indicates that no more records before the given time are expected.
-    private func isPassed(_ time: Int64) -> Bool {
-        self.watermark != WatermarkTracker.none && time - 1 <= self.watermark
-    }
-
     // MARK: Errors
 
     mutating func reject(
@@ -335,6 +311,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         let place = ReduceEmitter.place(shownKey)
         guard self.policy.passes(over: error) else { throw .evaluation(error, place) }
         self.emitted.truncate(to: mark.emitted)
+        self.machine.notes?.rollBack()
         self.alerts.truncate(to: mark.alerts)
         self.rejectedCount += 1
         self.examples.add(RejectedRecord(place: place, bytes: [], reason: error.code.message, range: error.range))
@@ -343,15 +320,32 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
             .append(to: deadLetters)
     }
 
+    /// Rejects a late record for which the stage cannot deliver the right result.
+    mutating func refuse(_ record: Bytes, at time: Int64, of key: StateKey, _ refusal: LateRefusal) throws(EngineError)
+    {
+        self.machine.beginRecord()
+        let error: EvaluationError = refusal.error(time: time, watermark: self.watermark, at: self.settings.range)
+        try self.reject(key, error, (self.emitted.count, self.alerts.count), at: time, [record])
+    }
+
     // MARK: Time
 
     private mutating func fireSome() throws(EngineError) -> Bool {
-        guard case .process = self.operation else { return false }
+        guard self.operation.hasKeyedFunctions else { return false }
         for count in 0..<Self.callsPerStep {
             let watermark = self.watermark
             let next = try self.spilling { store throws(SpillError) in try store.nextTimer(upTo: watermark) }
             guard let timer = next else { return count > 0 }
-            try self.fire(timer)
+            if self.settings.isOrdered {
+                self.emitted.position = MergePosition(time: timer.time, rank: MergePosition.rankLimit)
+                // A record with the timer's own time would have had to precede it.
+                try self.history?.append(timer.key, time: timer.time + 1)
+            }
+            if case .pattern(let pattern) = self.operation {
+                try self.expire(timer, pattern)
+            } else {
+                try self.fire(timer)
+            }
             try self.spilling { store throws(SpillError) in try store.relieve() }
             if self.emitted.byteCount > Self.emittedBytesPerStep { return true }
         }
@@ -359,7 +353,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     }
 
     /// Removes a bounded amount of expired state, which records and timers can no longer access.
-    private mutating func dropSome() throws(EngineError) -> Bool {
+    mutating func dropSome() throws(EngineError) -> Bool {
         guard self.watermark != WatermarkTracker.end else {
             do { return try self.joinStore?.finishSome() ?? false } catch { throw .spill(error) }
         }
@@ -371,6 +365,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 throw .spill(error)
             }
         case .process(_, _, .some(let ttl)), .deduplicate(_, let ttl): time = self.watermark - ttl + 1
+        case .pattern(let pattern): time = self.watermark - pattern.within
         }
         let keyCount = self.store.keyCount
         defer { self.expiredCount += max(0, keyCount - self.store.keyCount) }
@@ -387,7 +382,7 @@ extension TimedRow {
             var reader = StateReader(self.states)
             guard try reader.number(UInt32.self) == 1 else { throw .impossible(offset: 0) }
             let value = try reader.bytes()
-            try reader.end()
+            if reader.remainingCount != MergePosition.byteCount { try reader.end() }
             return value
         }
     }

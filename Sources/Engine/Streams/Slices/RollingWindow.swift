@@ -5,7 +5,8 @@ internal import Pieces
 /// The per-key aggregates of a sliding window, maintained incrementally as slices enter and leave it.
 ///
 /// The cost of a window therefore depends on the size of those slices, not on the size of the window. Counts, integer
-/// sums and distinct counts can be subtracted. A key's other states are merged from its slices when the window fires.
+/// sums and distinct counts can be subtracted. A key's other states are merged when the window fires, from its
+/// slices or, in a long window, from the ``SuffixStates``.
 ///
 /// | column   | words of a key                                                             |
 /// | -------- | -------------------------------------------------------------------------- |
@@ -48,7 +49,13 @@ struct RollingWindow: ~Copyable {
     /// The tables of the slices in the window, oldest first.
     ///
     /// Expired slices remain until the window advances.
-    private var entered: [SlicedWindows.KeptSlice] = []
+    private var entered: ArraySlice<SlicedWindows.KeptSlice> = []
+    private var leftCount: Int = 0
+    private(set) var suffixes: SuffixStates?
+    private var mayHaveSuffixes: Bool
+
+    /// The number of tables from which ``suffixes`` are faster than merging all of them.
+    private static let suffixTablesLeast: Int = 24
 
     /// The distinct values of the entering or leaving slice that are queued while their table entries are prefetched.
     private var waiting = WaitingEntries<WaitingValue>()
@@ -84,6 +91,8 @@ struct RollingWindow: ~Copyable {
             }
         }
         self.parts = parts
+        // A list of all values is as long as the window anyway.
+        self.mayHaveSuffixes = !layout.columns.contains { if case .chain = $0.storage { true } else { false } }
         self.offsets = layout.columns.map(\.offset)
         self.gatheredColumns = zip(layout.columns, parts).compactMap { column, part in
             switch part {
@@ -104,7 +113,8 @@ struct RollingWindow: ~Copyable {
     }
 
     var bytes: Int {
-        (0..<self.layout.distinctCount).reduce(self.short.bytes + self.long.bytes + self.store.usedBytes) {
+        let own: Int = self.short.bytes + self.long.bytes + self.store.usedBytes + (self.suffixes?.bytes ?? 0)
+        return (0..<self.layout.distinctCount).reduce(own) {
             unsafe $0 + self.occurrences[$1].bytes
         }
     }
@@ -122,7 +132,22 @@ struct RollingWindow: ~Copyable {
         while let oldest = self.entered.first, oldest.start < first {
             self.leave(oldest.box, start: oldest.start)
             self.entered.removeFirst()
+            self.leftCount += 1
         }
+        // A slice of an array retains the elements that have been removed from it.
+        guard self.leftCount > self.entered.count / 32 else { return }
+        (self.entered, self.leftCount) = (ArraySlice(Array(self.entered)), 0)
+    }
+
+    /// Brings ``suffixes`` up to date with the slices in the window.
+    mutating func updateSuffixes() {
+        if let suffixes = self.suffixes, self.entered.first?.start ?? .max <= suffixes.boundary {
+            return suffixes.add(self.entered)
+        }
+        self.suffixes = nil
+        guard self.mayHaveSuffixes, self.entered.count >= Self.suffixTablesLeast else { return }
+        self.suffixes = SuffixStates(self.entered, self.layout, columns: self.gatheredColumns)
+        self.mayHaveSuffixes = self.suffixes != nil
     }
 
     /// The start of the newest slice in the window.

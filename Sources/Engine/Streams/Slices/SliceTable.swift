@@ -144,7 +144,8 @@ struct SliceTable: ~Copyable {
             unsafe self.addOrdered(value, encoding, time: time, to: words, takesLast: takesLast)
         case .chain:
             guard !Self.isSkipped(value, column) else { return }
-            self.withEncoding(value, encoding) { table, bytes in unsafe table.append(bytes, to: words) }
+            let kept: Int64? = self.layout.collectsTimes && column.aggregate.function == .collect ? time : nil
+            self.withEncoding(value, encoding) { table, bytes in unsafe table.append(bytes, time: kept, to: words) }
         case .ranked(let limit):
             guard !Self.isSkipped(value, column) else { return }
             unsafe self.addRanked(value, encoding, to: words, limit: limit)
@@ -311,11 +312,16 @@ struct SliceTable: ~Copyable {
     }
 
     /// Appends a value to a linked list.
-    mutating func append(_ encoding: Bytes, to words: UnsafeMutablePointer<UInt64>) {
-        let node = unsafe self.store.reserve(16 + encoding.count)
+    mutating func append(_ encoding: Bytes, time: Int64? = nil, to words: UnsafeMutablePointer<UInt64>) {
+        let prefix: Int = time == nil ? 0 : CollectedValues.prefixBytes
+        let node = unsafe self.store.reserve(16 + prefix + encoding.count)
         unsafe node.storeBytes(of: 0, as: UInt64.self)
-        unsafe node.storeBytes(of: UInt64(encoding.count), toByteOffset: 8, as: UInt64.self)
-        unsafe (node + 16).copyMemory(from: encoding.start, byteCount: encoding.count)
+        unsafe node.storeBytes(of: UInt64(prefix + encoding.count), toByteOffset: 8, as: UInt64.self)
+        if let time {
+            unsafe node.storeBytes(of: CollectedValues.mark, toByteOffset: 16, as: UInt8.self)
+            unsafe node.storeBytes(of: time.littleEndian, toByteOffset: 17, as: Int64.self)
+        }
+        unsafe (node + 16 + prefix).copyMemory(from: encoding.start, byteCount: encoding.count)
         let address = UInt64(UInt(bitPattern: node))
         if unsafe words[0] == 0 {
             unsafe words[0] = address

@@ -200,6 +200,8 @@ extension ProcessStage where Store == TieredStateStore {
     package mutating func shrink() throws(EngineError) {
         try self.spilling { store throws(SpillError) in try store.shrink() }
         do { try self.clockTimers?.store.shrink() } catch { throw .spill(error) }
+        try self.waiting.sorter?.shrink()
+        try self.history?.shrink()
     }
 }
 

@@ -42,7 +42,7 @@ package struct ChannelClock: Sendable {
             switch element {
             case .watermark(let watermark): _ = self.advance(channel, to: watermark)
             case .idle: _ = self.setIdle(channel)
-            case .slice, .tables, .timed, .external, .tick, .barrier, .end: break
+            case .slice, .tables, .timed, .external, .tick, .notice, .barrier, .end: break
             }
         }
     }

@@ -19,6 +19,8 @@ package struct WatermarkTracker: Sendable {
     private struct SplitClock {
         var latest = WatermarkTracker.none
         var phase = Phase.active
+        /// Whether the split has been idle, and ``WatermarkTracker/resume(_:)`` has not been called since.
+        var isPaused = false
 
         /// The split's latest event time if it is active, and otherwise a placeholder that is excluded from the
         /// minimum.
@@ -201,7 +203,23 @@ package struct WatermarkTracker: Sendable {
 
     /// Marks a split as idle, so that it does not hold back the watermark until its next record.
     package mutating func setIdle(_ split: Int) {
-        if self.splits[split].phase == .active { self.set(.idle, of: split) }
+        guard self.splits[split].phase == .active else { return }
+        self.set(.idle, of: split)
+        self.pause(split)
+    }
+
+    /// Records that the watermark has advanced without a split.
+    mutating func pause(_ split: Int) {
+        if !exchange(&self.splits[split].isPaused, with: true) { self.pausedCount += 1 }
+    }
+
+    private(set) var pausedCount: Int = 0
+
+    /// Returns whether a split has been idle since the last call.
+    mutating func resume(_ split: Int) -> Bool {
+        guard exchange(&self.splits[split].isPaused, with: false) else { return false }
+        self.pausedCount -= 1
+        return true
     }
 
     /// Makes an idle split hold back the watermark again, because it may have unread records.

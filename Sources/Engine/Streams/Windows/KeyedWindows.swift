@@ -13,6 +13,8 @@ struct KeyedWindows: ~Copyable {
     private var timers = TimerHeap()
     private var arena = Arena(limitBytes: 64 << 20)
     private(set) var watermark = WatermarkTracker.none
+    /// See ``SlicedWindows/restoredExpiry``.
+    var restoredExpiry: Int64 = WatermarkTracker.none
 
     init(_ windows: StreamWindows) {
         self.kind = windows.kind
@@ -85,9 +87,7 @@ struct KeyedWindows: ~Copyable {
         gap: Int64
     ) throws(EngineError) -> Taken {
         let end = record.time + gap
-        let met = unsafe self.store.numbers(of: key, longKey: longKey).filter { number in
-            record.time < self.store[number].end && self.store[number].start < end
-        }
+        let met = unsafe self.sessions(meeting: record.time..<end, of: key, longKey: longKey)
         if met.isEmpty, self.isPassed(end) { return .late }
         let number = unsafe met.first ?? self.store.add(key, longKey: longKey, start: record.time, end: end)
         for other in met.dropFirst() {
@@ -118,11 +118,27 @@ struct KeyedWindows: ~Copyable {
         return self.keptOrEarly(number)
     }
 
+    private mutating func sessions(meeting span: Range<Int64>, of key: KeyWords, longKey: UnsafeRawPointer?) -> [Int] {
+        unsafe self.store.numbers(of: key, longKey: longKey).filter { number in
+            span.lowerBound < self.store[number].end && self.store[number].start < span.upperBound
+        }
+    }
+
+    /// Returns whether a record would start a session that has already expired.
+    mutating func isLate(_ time: Int64, gap: Int64, of key: KeyWords, longKey: UnsafeRawPointer?) -> Bool {
+        unsafe self.isPassed(time + gap) && self.sessions(meeting: time..<time + gap, of: key, longKey: longKey).isEmpty
+    }
+
     /// Returns whether the allowed lateness has expired for a window with the given end.
     private func isPassed(_ end: Int64) -> Bool {
         guard self.watermark != WatermarkTracker.none else { return false }
         if self.watermark == WatermarkTracker.end { return true }
-        return end - 1 + self.allowedLateness <= self.watermark
+        return end - 1 + self.allowedLateness <= self.watermark || end - 1 <= self.restoredExpiry
+    }
+
+    var expiry: Int64 {
+        let hasTime: Bool = self.watermark != WatermarkTracker.none && self.watermark != WatermarkTracker.end
+        return max(self.restoredExpiry, hasTime ? self.watermark - self.allowedLateness : WatermarkTracker.none)
     }
 
     // MARK: Counts

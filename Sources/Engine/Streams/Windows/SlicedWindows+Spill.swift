@@ -97,7 +97,7 @@ extension SlicedWindows {
 
     /// Returns whether any part of a window is on disk.
     func isSpilled(windowEnding end: Int64) -> Bool {
-        self.spills.tables > 0
+        self.spills.tables > 0 && self.spilledBytes > 0
             && self.positions(ofWindowEnding: end).contains { self.slices.all[$0].isSpilled }
     }
 
@@ -183,6 +183,11 @@ extension SlicedWindows {
     /// - Returns: A table that contains the merged columns. It is reused for further keys until the next window.
     func gathered(_ key: KeyWords, longKey: UnsafeRawPointer?, windowEnding end: Int64) -> SliceBox {
         self.mergeScratch.areUsed = true
+        if let suffixes = self.rolling.suffixes {
+            let box = unsafe self.mergeScratch.box(for: key, longKey: longKey, self.layout)
+            unsafe suffixes.merge(key, longKey: longKey, from: self.grid.start(ofWindowEnding: end), into: box)
+            return box
+        }
         // The slices were unpacked into tables when they entered the rolling window.
         let positions = self.positions(ofWindowEnding: end)
         if positions.count == 1, let box = self.slices.all[positions[0]].onlyBox { return box }
@@ -197,7 +202,7 @@ extension SlicedWindows {
 
 extension SliceTable {
     /// Merges a key's states in this table into its states in another table.
-    fileprivate func mergeKey(
+    func mergeKey(
         _ key: KeyWords,
         longKey: UnsafeRawPointer?,
         into box: SliceBox,

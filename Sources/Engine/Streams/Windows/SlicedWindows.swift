@@ -23,6 +23,9 @@ struct SlicedWindows: ~Copyable {
     /// An entry is retained as long as any slice references that checkpoint's data.
     var writtenKeys: [Int64: Int] = [:]
 
+    /// The slices that have been removed but not archived, and the next partition of a spilled one.
+    var closed = ClosedSlices()
+    private let keepsClosed: Bool
     private var tableExpectation = TableExpectation()
 
     /// The start time of the earliest slice that may have mergeable layers, or nil if there is none.
@@ -38,6 +41,8 @@ struct SlicedWindows: ~Copyable {
     ///
     /// Records at or before this time are late.
     private(set) var watermark = WatermarkTracker.none
+    /// The time up to which windows have expired in an earlier run, which may have allowed less lateness.
+    var restoredExpiry: Int64 = WatermarkTracker.none
 
     /// The firing progress.
     ///
@@ -58,7 +63,7 @@ struct SlicedWindows: ~Copyable {
     ///
     /// This is needed only if some key groups were further ahead than others.
     private var groupEnds: [Int64] = []
-    private var hasRestored = false
+    private(set) var hasRestored = false
 
     /// The end time of the last fired window, according to the state that is being restored.
     private(set) var restoredEnd = WatermarkTracker.none
@@ -74,8 +79,8 @@ struct SlicedWindows: ~Copyable {
     /// Creates an empty window state.
     ///
     /// If `spill` is nil, all slices stay in memory.
-    init(_ grid: SliceGrid, _ windows: StreamWindows, spill: StateSpill?) {
-        self.grid = grid
+    init(_ grid: SliceGrid, _ windows: StreamWindows, spill: StateSpill?, keepsClosed: Bool = false) {
+        (self.grid, self.keepsClosed) = (grid, keepsClosed)
         self.spill = spill
         let least = spill.map { min(Self.spilledBytesLeast, $0.bytesLimit / Self.checksPerLimit) } ?? .max
         self.slices = CountedSlices(leastSpilled: least)
@@ -234,7 +239,7 @@ struct SlicedWindows: ~Copyable {
     }
 
     /// Moves the packed rows of a small slice into a table.
-    private mutating func unpack(
+    mutating func unpack(
         _ position: CountedSlices.Index,
         _ expectation: TableExpectation = TableExpectation()
     ) throws(EngineError) {
@@ -311,25 +316,6 @@ struct SlicedWindows: ~Copyable {
         return self.slices[position].settled { SliceBox(layout) }
     }
 
-    /// Advances the rolling window to the window with the given end.
-    mutating func roll(toWindowEnding end: Int64) throws(EngineError) {
-        let positions = try self.opened(windowEnding: end)
-        self.rolling.leaveAll(before: positions.first.map { self.slices.all[$0].start } ?? .max)
-        self.enter(positions.drop { self.slices.all[$0].start <= self.rolling.newest })
-        guard self.rolling.isSparse else { return }
-        self.rolling.reset()
-        self.enter(positions[...])
-    }
-
-    private mutating func enter(_ positions: ArraySlice<CountedSlices.Index>) {
-        let layout = self.layout
-        for position in positions {
-            let start = self.slices.all[position].start
-            let boxes = self.slices[position].tables { SliceBox(layout) }
-            self.rolling.enter(boxes.map { KeptSlice(start: start, box: $0) })
-        }
-    }
-
     /// Records that a window has fired, and removes the slices that no later window needs.
     mutating func noteFired(_ end: Int64) {
         self.firedEnd = max(self.firedEnd, end)
@@ -356,7 +342,9 @@ struct SlicedWindows: ~Copyable {
     }
 
     private mutating func removeOldest() {
-        if let box = self.slices.removeFirst().layers.first?.box { self.tableExpectation.learn(from: box.table) }
+        let slice: LayeredSlice = self.slices.removeFirst()
+        if let box = slice.layers.first?.box { self.tableExpectation.learn(from: box.table) }
+        if self.keepsClosed, self.watermark != WatermarkTracker.end { self.closed.slices.append(slice) }
     }
 
     /// Returns whether the allowed lateness has expired for every window that contains the given time.
@@ -369,9 +357,21 @@ struct SlicedWindows: ~Copyable {
         self.isPassed(end: self.grid.lastWindowEnd(holding: time), at: self.watermark(hash: hash))
     }
 
+    /// Returns whether any window that contains the given time has expired for keys with the given hash.
+    func missesWindow(_ time: Int64, hash: UInt64) -> Bool {
+        self.isPassed(end: self.grid.firstWindowEnd(holding: time), at: self.watermark(hash: hash))
+    }
+
     private func isPassed(end: Int64, at watermark: Int64) -> Bool {
         guard watermark != WatermarkTracker.none else { return false }
         return watermark == WatermarkTracker.end || end - 1 + self.allowedLateness <= watermark
+            || end - 1 <= self.restoredExpiry
+    }
+
+    /// The time up to which windows have expired.
+    var expiry: Int64 {
+        let hasTime: Bool = self.watermark != WatermarkTracker.none && self.watermark != WatermarkTracker.end
+        return max(self.restoredExpiry, hasTime ? self.watermark - self.allowedLateness : WatermarkTracker.none)
     }
 
     // MARK: Late records
@@ -384,15 +384,15 @@ struct SlicedWindows: ~Copyable {
 
     /// Returns the end times of the windows that contain `time` and have fired, but can fire again, for keys with the
     /// given hash.
-    func firedEnds(holding time: Int64, hash: UInt64) -> [Int64] {
-        let firedEnd = max(self.firedEnd, self.groupEnd(hash))
+    func firedEnds(holding time: Int64, hash: UInt64, orExpired: Bool = false) -> [Int64] {
+        let firedEnd = self.watermark == WatermarkTracker.end ? .max : max(self.firedEnd, self.groupEnd(hash))
         guard firedEnd != WatermarkTracker.none else { return [] }
         let watermark = self.watermark(hash: hash)
         var ends: [Int64] = []
         var end = self.grid.firstWindowEnd(holding: time)
         let last = min(self.grid.lastWindowEnd(holding: time), firedEnd)
         while end <= last {
-            if !self.isPassed(end: end, at: watermark) { ends.append(end) }
+            if orExpired || !self.isPassed(end: end, at: watermark) { ends.append(end) }
             end = self.grid.windowEnd(after: end)
         }
         return ends

@@ -68,6 +68,9 @@ struct StateConversion {
         self.newGaps = change.gaps(from: 0)
     }
 
+    /// Whether a converted result could have null where the written one has a value.
+    var replacesAggregate: Bool { !self.change.gained.isEmpty && !self.change.lost.isEmpty }
+
     /// Appends the converted states of one key, including a span that may follow them.
     func append(states: Bytes, to buffer: inout ByteBuffer) throws(ValueDecodingError) {
         var reader = StateReader(states)

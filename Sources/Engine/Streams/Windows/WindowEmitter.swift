@@ -86,12 +86,16 @@ struct WindowEmitter: ~Copyable {
         let states = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
         var gaps: UInt64 = 0
         if let offset = self.layout.gaps?.offset { gaps = unsafe states[offset] }
-        if gaps == 0, let template = self.template, unsafe self.write(template, states, of: table) { return }
+        if gaps == 0, self.machine.host.correction == nil, let template = self.template,
+            unsafe self.write(template, states, of: table)
+        {
+            return
+        }
         let mark = self.mark
         do {
             switch self.call {
             case .general(let function):
-                self.machine.host.setValues(unsafe ValueChain(address: UInt(states[0])))
+                self.machine.host.setValues(unsafe CollectedValues(ValueChain(address: UInt(states[0]))))
                 _ = try self.machine.call(function, key, Value(.stream, bits: 0))
             case .aggregates(let function):
                 var arguments = [key]
@@ -180,28 +184,63 @@ struct WindowEmitter: ~Copyable {
         }
         self.machine.host.window = window
         self.machine.host.groupKey = key
-        self.firingCount += 1
+        if self.machine.host.correction?.isRehearsal != true { self.firingCount += 1 }
         return key
     }
 
-    private var mark: (outputCount: Int, alertCount: Int) {
-        (self.machine.host.output.count, self.machine.host.alerts.count)
+    /// The sizes of the pending output, to which it can be truncated.
+    struct Mark {
+        let outputCount: Int
+        let emittedCount: Int
+        let alertCount: Int
+    }
+
+    var mark: Mark {
+        Mark(
+            outputCount: self.machine.host.output.count,
+            emittedCount: self.machine.host.emitted?.count ?? 0,
+            alertCount: self.machine.host.alerts.count
+        )
+    }
+
+    func hasResults(since mark: Mark) -> Bool {
+        self.mark.outputCount > mark.outputCount || self.mark.emittedCount > mark.emittedCount
+    }
+
+    func discardResults(since mark: Mark) {
+        self.machine.host.output.truncate(to: mark.outputCount)
+        self.machine.host.emitted?.truncate(to: mark.emittedCount)
+    }
+
+    func discard(since mark: Mark) {
+        self.discardResults(since: mark)
+        self.machine.host.alerts.truncate(to: mark.alertCount)
     }
 
     /// Discards the output of a failed group, then throws or continues according to the error policy.
-    private mutating func reject(
-        _ key: Value,
-        _ error: EvaluationError,
-        _ mark: (outputCount: Int, alertCount: Int)
-    ) throws(EngineError) {
-        let place = ReduceEmitter.place(key)
+    private mutating func reject(_ key: Value, _ error: EvaluationError, _ mark: Mark) throws(EngineError) {
+        self.discard(since: mark)
+        guard self.machine.host.correction?.isRehearsal != true else { return }
+        let letter = StageDeadLetter(key: key, window: self.machine.host.window, reason: error.code.message)
+        try self.reject(letter, error)
+    }
+
+    mutating func reject(_ late: LateRecord, _ error: EvaluationError) throws(EngineError) {
+        self.machine.beginRecord()
+        let key: Value = (try? late.key.value(in: &self.machine.workspace.arena)) ?? .nil
+        try self.reject(
+            StageDeadLetter(key: key, time: late.time, original: late.text, reason: error.code.message),
+            error
+        )
+    }
+
+    private mutating func reject(_ letter: StageDeadLetter, _ error: EvaluationError) throws(EngineError) {
+        let place = ReduceEmitter.place(letter.key ?? .nil)
         guard self.policy.passes(over: error) else { throw .evaluation(error, place) }
-        self.machine.host.output.truncate(to: mark.outputCount)
-        self.machine.host.alerts.truncate(to: mark.alertCount)
+        self.machine.notes?.rollBack()
         self.rejectedCount += 1
         self.examples.add(RejectedRecord(place: place, bytes: [], reason: error.code.message, range: error.range))
-        guard let deadLetters = self.deadLetters else { return }
-        StageDeadLetter(key: key, window: self.machine.host.window, reason: error.code.message).append(to: deadLetters)
+        if let deadLetters = self.deadLetters { letter.append(to: deadLetters) }
     }
 }
 
@@ -286,9 +325,9 @@ extension SliceTable {
         guard let elements = arena.makeElements(count) else {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: column.aggregate.range)
         }
-        var chain = unsafe ValueChain(address: UInt(words[0]))
+        var values = unsafe CollectedValues(ValueChain(address: UInt(words[0])))
         for index in 0..<count {
-            guard let bytes = chain.next() else { break }
+            guard let bytes = values.next() else { break }
             elements[index] = try Self.decoded(bytes, column, in: &arena)
         }
         switch column.aggregate.function {

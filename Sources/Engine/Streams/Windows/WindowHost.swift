@@ -34,8 +34,22 @@ struct WindowHost: ~Copyable, MachineHost {
     /// The start of the group's values, for a reduce function that iterates over them.
     ///
     /// `nextValue` is the current position.
-    private var firstValue = ValueChain(address: 0)
-    private var nextValue = ValueChain(address: 0)
+    private var firstValue = CollectedValues(ValueChain(address: 0))
+    private var nextValue = CollectedValues(ValueChain(address: 0))
+
+    /// The progress of a correction, which first repeats the earlier call to learn what it has written.
+    struct Correction {
+        var isRehearsal: Bool = true
+        /// The pane with which the results are marked, or 0 if they replace nothing.
+        var pane: Int64 = 0
+        var hasReadPane: Bool = false
+        /// The calls of `alert` that the earlier call has made.
+        var raised: [SourceRange] = []
+    }
+
+    var correction: Correction?
+    /// Whether the sink is a topic, whose corrections have a header.
+    private let marksCorrections: Bool
 
     /// Creates a host.
     ///
@@ -45,8 +59,10 @@ struct WindowHost: ~Copyable, MachineHost {
         options: MessageOptions,
         jobName: String,
         emitted: EmittedRecords? = nil,
-        keepsKeys: Bool = false
+        keepsKeys: Bool = false,
+        marksCorrections: Bool = false
     ) {
+        self.marksCorrections = marksCorrections
         self.emitted = emitted
         self.keepsKeys = keepsKeys
         self.messages = MessageFormatter(formatter, options: options)
@@ -74,10 +90,7 @@ struct WindowHost: ~Copyable, MachineHost {
         }
     }
 
-    mutating func setValues(_ chain: ValueChain) {
-        self.firstValue = chain
-        self.nextValue = chain
-    }
+    mutating func setValues(_ values: CollectedValues) { (self.firstValue, self.nextValue) = (values, values) }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do throws(InvalidMessage) {
@@ -85,6 +98,7 @@ struct WindowHost: ~Copyable, MachineHost {
                 self.keyBytes.removeAll()
                 do throws(ValueWalkError) {
                     if self.keepsKeys { try ValueCodec.encode(self.groupKey, into: &self.keyBytes) }
+                    emitted.pane = self.correction?.pane ?? 0
                     return try emitted.append(value, time: self.window.end - 1, key: self.keyBytes.bytes)
                 } catch {
                     throw .value(error)
@@ -98,6 +112,7 @@ struct WindowHost: ~Copyable, MachineHost {
                 timestamp: self.window.end - 1,
                 to: self.output
             )
+            if self.marksCorrections, let pane = self.correction?.pane { CorrectionHeader.add(pane, to: self.output) }
         } catch {
             let code = error.code(operation: "emit", expected: "a value that can be written")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
@@ -105,7 +120,8 @@ struct WindowHost: ~Copyable, MachineHost {
     }
 
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? {
-        try self.nextValue.next(in: &arena)
+        guard let bytes = self.nextValue.next() else { return nil }
+        return try ValueChain.decode(bytes, in: &arena)
     }
 
     mutating func rewind(_ stream: Int) throws(EvaluationError) {
@@ -120,11 +136,19 @@ struct WindowHost: ~Copyable, MachineHost {
     ) throws(EvaluationError) -> Value {
         switch builtin {
         case .alert:
+            if self.correction?.isRehearsal == true {
+                self.correction?.raised.append(range)
+            } else if let index = self.correction?.raised.firstIndex(of: range) {
+                self.correction?.raised.remove(at: index)
+                return .nil
+            }
             try self.alert(unsafe Array(arguments), at: range)
             return .nil
         case .windowStart: return Value(self.window.start)
         case .windowEnd: return Value(self.window.end)
-        case .pane: return Value(self.window.pane)
+        case .pane:
+            self.correction?.hasReadPane = true
+            return Value(self.window.pane)
         default:
             throw EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }

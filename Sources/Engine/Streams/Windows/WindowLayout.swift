@@ -60,6 +60,9 @@ package struct WindowLayout: Sendable {
     /// Whether any aggregate depends on the event times of records.
     let needsTimes: Bool
 
+    /// Whether `collect` stores the time of each value (``CollectedValues``).
+    let collectsTimes: Bool
+
     /// The layout that collects the raw values in arrival order, for a reduce function that iterates over them.
     package static let values = WindowLayout(
         [WindowAggregate(.collect, column: 0, skipsNil: false, range: SourceRange(start: 0, end: 0))]
@@ -68,7 +71,12 @@ package struct WindowLayout: Sendable {
     /// Creates a layout.
     ///
     /// If `keepsSpan` is true, each key's window bounds are the time range of its records.
-    package init(_ aggregates: [WindowAggregate], keepsSpan: Bool = false, hasGaps: Bool = false) {
+    package init(
+        _ aggregates: [WindowAggregate],
+        keepsSpan: Bool = false,
+        hasGaps: Bool = false,
+        collectsTimes: Bool = false
+    ) {
         var columns: [Column] = []
         var offset = 0
         var distinctCount = 0
@@ -85,6 +93,7 @@ package struct WindowLayout: Sendable {
                 needsTimes = true
             case .collect, .quantile:
                 storage = .chain
+                if collectsTimes, aggregate.function == .collect { needsTimes = true }
             case .top(let limit), .leading(let limit, _):
                 storage = .ranked(limit)
             case .countDistinct:
@@ -112,7 +121,7 @@ package struct WindowLayout: Sendable {
         self.columns = columns
         self.wordCount = max(offset, 1)
         self.distinctCount = distinctCount
-        self.needsTimes = needsTimes
+        (self.needsTimes, self.collectsTimes) = (needsTimes, collectsTimes)
     }
 
     /// The ranking order of a `top` stage's single column, or nil for any other kind of stage.
@@ -125,7 +134,8 @@ package struct WindowLayout: Sendable {
     var results: ArraySlice<Column> { self.columns.dropLast((self.gaps == nil ? 0 : 1) + (self.span == nil ? 0 : 1)) }
 
     var withGaps: WindowLayout {
-        var layout = WindowLayout(self.results.map(\.aggregate), keepsSpan: self.span != nil, hasGaps: true)
+        let (aggregates, keepsSpan) = (self.results.map(\.aggregate), self.span != nil)
+        var layout = WindowLayout(aggregates, keepsSpan: keepsSpan, hasGaps: true, collectsTimes: self.collectsTimes)
         layout.accumulators = self.accumulators
         return layout
     }

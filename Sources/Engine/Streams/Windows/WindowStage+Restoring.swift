@@ -104,7 +104,9 @@ extension WindowStage {
     ) throws(EngineError) -> Bool {
         guard !self.isKeyed else { return false }
         var slices: [Int64: [LayeredSlice.StoredPiece]] = [:]
-        let isEager: (String) -> Bool = { $0 == Self.restName || PanePiece.named($0) != nil }
+        let isEager: (String) -> Bool = {
+            $0 == Self.restName || PanePiece.named($0) != nil || LateHistory.owns(piece: $0)
+        }
         for piece in pieces where !isEager(piece.name) {
             guard let start = Self.sliceStart(piece.name), self.sliced.isSlice(start) else { return false }
             slices[start, default: []].append(.init(id: piece.id, keyCount: piece.keyCount))
@@ -117,6 +119,7 @@ extension WindowStage {
         for piece in pieces where isShared && isEager(piece.name) {
             try self.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
         }
+        try self.finishRestoringHistory(keeping: isShared ? pieces : [])
         guard !slices.isEmpty else { return true }
         for (start, pieces) in slices { self.sliced.beginRestoring(pieces, slice: start) }
         self.restoring = RestoringSlices(state, isShared: isShared)

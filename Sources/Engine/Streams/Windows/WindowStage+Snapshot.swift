@@ -102,11 +102,16 @@ extension WindowStage {
         )
         // A lazy restore reads the counts first, so they precede the slices in the blob.
         let panes = try self.freezePanes(checkpoint, index: &index)
+        var history: [StatePiece] = []
+        if let closed = self.corrections?.history, self.watermark != WatermarkTracker.end {
+            history = try closed.freeze(checkpoint, firstIndex: index + 1)
+            index += 2
+        }
         let slices = try self.sliced.freeze(checkpoint) {
             index += 1
             return PieceID(checkpoint: checkpoint, index: index)
         }
-        var pieces = [rest] + panes + slices
+        var pieces = [rest] + panes + history + slices
         if let stored = self.stored {
             pieces += try stored.freeze(checkpoint, firstIndex: index + 1)
         } else if self.isKeyed {
@@ -122,6 +127,7 @@ extension WindowStage {
         self.sliced.settle(checkpoint, isStored: isStored)
         self.settlePanes(checkpoint, isStored: isStored)
         self.stored?.settle(checkpoint, isStored: isStored)
+        self.corrections?.history.settle(checkpoint, isStored: isStored)
         self.pieces.settle(checkpoint, isStored: isStored)
     }
 
@@ -137,6 +143,7 @@ extension WindowStage {
 
     /// Frees the memory above a limit that has been lowered; the stage must not be firing a window.
     package mutating func shrink() throws(EngineError) {
+        try self.corrections?.history.shrink()
         guard !self.isRestoring else { return }
         guard self.isKeyed else { return try self.sliced.spillIfLarge(isForced: true) }
         if let stored = self.stored { try stored.shrink() } else { try self.spillIfLarge() }
@@ -161,6 +168,9 @@ extension WindowStage {
         buffer.append(littleEndian: UInt32(0))
         self.appendPanes(.early, to: &buffer)
         self.appendPanes(.gathered, to: &buffer)
+        if !ReleasedStreams.areRequired {
+            buffer.append(littleEndian: self.isKeyed ? self.keyed.expiry : self.sliced.expiry)
+        }
         return buffer.bytes.array
     }
 
@@ -176,6 +186,7 @@ extension WindowStage {
     ///
     /// - Throws: An error if the chunk does not match this layout.
     package mutating func restore(_ chunk: [UInt8], of piece: String) throws(EngineError) {
+        if LateHistory.owns(piece: piece) { return try self.corrections?.history.restore(chunk) ?? () }
         try StateReader.read(chunk, of: "windows") { bytes in
             if let panes = PanePiece.named(piece) { return try self.readPanes(bytes, of: panes) }
             switch piece {
@@ -245,6 +256,7 @@ extension WindowStage {
         guard SlicedWindows.arePossible(watermark: watermark, firedEnd: firedEnd) else {
             throw ValueDecodingError.impossible(offset: reader.offset)
         }
+        let isFirst: Bool = !self.sliced.hasRestored
         self.sliced.restore(watermark: watermark, firedEnd: firedEnd)
         self.keyed.restore(watermark: watermark)
         try self.readPanes(.late, &reader, firedEnd: firedEnd)
@@ -259,6 +271,11 @@ extension WindowStage {
         for _ in 0..<(try reader.number(UInt32.self)) { try self.readKeyed(&reader) }
         try self.readPanes(.early, &reader, firedEnd: firedEnd)
         try self.readPanes(.gathered, &reader, firedEnd: firedEnd)
+        let expiry: Int64 = reader.remainingCount > 0 ? try reader.number(Int64.self) : WatermarkTracker.none
+        guard expiry <= watermark else { throw ValueDecodingError.impossible(offset: reader.offset) }
+        // As for the watermark, only the minimum of all subtasks is valid for every key.
+        let least: Int64 = isFirst ? expiry : min(expiry, self.sliced.restoredExpiry)
+        (self.sliced.restoredExpiry, self.keyed.restoredExpiry) = (least, least)
         try reader.end()
     }
 

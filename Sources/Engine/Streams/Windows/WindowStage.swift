@@ -53,10 +53,12 @@ package struct WindowStage: ~Copyable {
     /// For data that was already pre-aggregated, `time` is the start of its slice and `record` is null.
     package let late = OutputBlock()
 
-    /// The number of records dropped as late.
+    /// The closed windows, or nil if late records are dropped.
+    let corrections: WindowCorrections?
+
+    /// The number of records that are missing from some or all of their windows.
     package private(set) var lateCount = 0
     package private(set) var receivedCount = 0
-    private var arena = Arena(limitBytes: 64 << 20)
 
     /// The maximum number of keys fired per step, which keeps the stage from delaying other work.
     static let keysPerStep = 1_024
@@ -80,14 +82,15 @@ package struct WindowStage: ~Copyable {
         windows: StreamWindows,
         spill: StateSpill?,
         cold: KeyedSpill?,
+        corrections: WindowCorrections?,
         routing: Routing,
         subtask: Int
     ) {
-        self.cold = cold
+        (self.cold, self.corrections) = (cold, corrections)
         self.emitter = emitter
         self.windows = windows
         if case .sliced(let grid) = windows.kind {
-            self.sliced = SlicedWindows(grid, windows, spill: spill)
+            self.sliced = SlicedWindows(grid, windows, spill: spill, keepsClosed: corrections != nil)
             self.isKeyed = false
         } else {
             self.sliced = SlicedWindows(SliceGrid(size: 1, slide: 1), windows, spill: nil)
@@ -118,7 +121,9 @@ package struct WindowStage: ~Copyable {
     package var spills: StateSpills { self.stored?.spills ?? self.sliced.spills }
 
     /// The size of the windows on disk in bytes.
-    package var spilledBytes: Int64 { self.stored?.diskBytes ?? self.sliced.spilledBytes }
+    package var spilledBytes: Int64 {
+        (self.stored?.diskBytes ?? self.sliced.spilledBytes) + (self.corrections?.history.metrics.diskBytes ?? 0)
+    }
 
     /// The size of all in-memory tables in bytes.
     package var stateBytes: Int {
@@ -242,9 +247,12 @@ package struct WindowStage: ~Copyable {
     ) throws(EngineError) {
         let grid = self.sliced.grid
         guard grid.contains(time) else { return }
-        if self.sliced.isPassed(time, hash: key.hash) {
-            let row = unsafe KeyedRow(key: key, longKey: longKey, payload: UnsafeRawPointer(encoded.start))
-            return try self.dropLate(record, time: time, key: row)
+        let late = unsafe LateRecord(key: StateKey(key, longKey: longKey), time: time, states: encoded, text: record)
+        if let corrections = self.corrections {
+            guard try self.correctSliced(late, corrections), !self.sliced.isPassed(time, hash: key.hash) else { return }
+        } else if self.sliced.missesWindow(time, hash: key.hash) {
+            self.lateCount += 1
+            if self.sliced.isPassed(time, hash: key.hash) { return try late.append(to: self.late) }
         }
         let box = try self.sliced.slice(grid.sliceStart(of: time))
         try unsafe self.sliced.merge(encoded, of: key, longKey: longKey, into: box)
@@ -259,11 +267,19 @@ package struct WindowStage: ~Copyable {
         of key: KeyWords,
         longKey: UnsafeRawPointer?
     ) throws(EngineError) {
+        let stateKey = unsafe StateKey(key, longKey: longKey)
+        let late = LateRecord(key: stateKey, time: record.time, states: record.states, text: record.record)
+        if record.time <= self.watermark, let corrections = self.corrections,
+            case .session(let gap) = self.windows.kind,
+            try self.correctSession(late, gap: gap, corrections)
+        {
+            return
+        }
         switch try unsafe self.keyed.take(record, of: key, longKey: longKey) {
         case .kept: return
         case .late:
-            let row = unsafe KeyedRow(key: key, longKey: longKey, payload: UnsafeRawPointer(record.states.start))
-            try self.dropLate(record.record, time: record.time, key: row)
+            self.lateCount += 1
+            try late.append(to: self.late)
         case .fires(let number, let forgets):
             if case .count(let count, let slide) = self.windows.kind {
                 let (box, span) = self.keyed.window(endingIn: number, count: count, slide: slide)
@@ -282,35 +298,8 @@ package struct WindowStage: ~Copyable {
         let row = self.keyed.rowOfWindow(number)
         let window = FiredWindow(start: segment.start, end: segment.end, pane: segment.pane)
         try self.emitter.reduce(row, of: self.keyed.store.states.table, in: window)
+        try self.archiveSession(row, window)
         self.keyed.noteFired(number, forgets: forgets)
-    }
-
-    private mutating func dropLate(_ record: Bytes?, time: Int64, key row: KeyedRow) throws(EngineError) {
-        self.lateCount += 1
-        self.arena.reset()
-        var line = ByteBuffer()
-        line.append("{\"time\":")
-        NumberText.append(time, to: &line)
-        line.append(",\"key\":")
-        do {
-            var json = ValueJSON()
-            try json.append(try row.value(in: &self.arena), to: &line)
-        } catch {
-            throw .corrupt("cannot decode a key: \(error)")
-        }
-        line.append(",\"record\":")
-        if let record, let text = String(validating: record.array, as: UTF8.self) {
-            line.append(json: text)
-        } else {
-            line.append("null")
-        }
-        line.append("}\n")
-        let bytes = line.bytes
-        unsafe self.late.append(
-            key: nil,
-            value: UnsafeRawBufferPointer(start: bytes.start, count: bytes.count),
-            timestamp: time
-        )
     }
 
     // MARK: Time
@@ -340,6 +329,7 @@ package struct WindowStage: ~Copyable {
         if self.firing == nil {
             guard let end = self.sliced.nextDueEnd() else {
                 self.sliced.dropPassed()
+                try self.archiveSlices()
                 self.early.removeAll(through: self.sliced.firedEnd)
                 self.hasAdvanced = false
                 return false

@@ -54,6 +54,7 @@ struct TypedRecordSource: CapableSource {
     private var required: [String] = []
     fileprivate var isStreamed = false
     private var hasSnapshots = false
+    private var isDatabase: Bool = false
 
     /// The flag of ``AddressedLines``, or nil unless a stream's positions are offsets in the JSON lines.
     fileprivate var offsetFlag: Int64?
@@ -73,7 +74,7 @@ struct TypedRecordSource: CapableSource {
         self.summary = ([call.name] + call.texts).joined(separator: " ")
         self.call = call
         self.files = nil
-        self.hasSnapshots = !connector.snapshotOptions.isEmpty
+        (self.hasSnapshots, self.isDatabase) = (!connector.snapshotOptions.isEmpty, connector.isDatabase)
         self.open = { _ throws(QueryError) in
             try connector.openForRecords(call)
         }
@@ -81,7 +82,7 @@ struct TypedRecordSource: CapableSource {
 
     var sourceCapabilities: SourceCapabilities {
         SourceCapabilities {
-            ($0.decodesRecords, $0.findRecord) = (true, self.record)
+            ($0.decodesRecords, $0.findRecord, $0.isDatabase) = (true, self.record, self.isDatabase)
             ($0.variants.projected, $0.variants.streamed) = (self.reading, self.streamed)
             $0.variants.reportingLosses = { losses in
                 var source = self

@@ -43,6 +43,9 @@ package struct SinkCapabilities: Sendable {
     /// Returns what a reader sees of the output up to the checkpoint with the given tokens, without changing anything.
     package var publishedOutput: (@Sendable (_ tokens: [String]) throws(ConnectorError) -> PublishedOutput)?
 
+    /// Returns whether a record replaces the row that has its key.
+    package var hasKey: (@Sendable () throws(ConnectorError) -> Bool)?
+
     package init(_ configure: (inout Self) -> Void = { _ in }) { configure(&self) }
 
     fileprivate init(of sink: some Sendable) { self = (sink as? any CapableSink)?.sinkCapabilities ?? Self() }

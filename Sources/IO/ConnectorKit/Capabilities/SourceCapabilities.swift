@@ -29,6 +29,9 @@ package struct SourceCapabilities: Sendable {
     package var files: (any FileSource)?
     package var log: (any LogSource)?
     package var transactions: (any TransactionalSource)?
+
+    /// Whether the records can change although the splits stay the same, so that a lookup table is read periodically.
+    package var isDatabase: Bool = false
     package var inference: (any TypeInference)?
 
     /// Whether the source decodes a binary format itself, so that its positions are not offsets in a text file.

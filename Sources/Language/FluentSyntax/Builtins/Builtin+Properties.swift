@@ -48,6 +48,9 @@ extension Builtin {
         [.only(.lookup), .only(.side), .only(.record), .only(.file)].contains(self.context)
     }
 
+    /// Whether the builtin writes a line to the log, which the functions of a stream may do.
+    package var isLog: Bool { [.logInfo, .logWarn, .logError].contains(self) }
+
     var worksInActors: Bool { ![.topLevel, .topLevelOrTask, .blocking].contains(self.context) }
 
     package var isRefusedInTransactions: Bool {

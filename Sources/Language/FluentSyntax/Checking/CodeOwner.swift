@@ -102,9 +102,12 @@ enum CodeOwner: Hashable {
     var mayCount: Bool {
         switch self {
         case .batchMap, .job, .function, .result: true
-        default: false
+        default: self.isStream
         }
     }
+
+    /// Whether the code is a function of a stream or of a dataflow.
+    var isStream: Bool { [.streamMap, .windowReduce, .valued, .stateful].contains(self) }
 
     /// Whether the code may raise alerts.
     var mayAlert: Bool { ![.batchMap, .job, .streamMap, .actorState, .invariant].contains(self) }

@@ -395,7 +395,11 @@ struct FunctionUseCheck {
         }
         // A strongly consistent map in a job is reported above, because it cannot be sent to workers.
         let refusedInJobs = self.hosts.filter { !(self.namesEventual && $0.builtin.acceptsEventual) }
-        self.checkHosts(refusedInJobs, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in owner.isJob }
+        let (logs, calls) = (refusedInJobs.filter(\.builtin.isLog), refusedInJobs.filter { !$0.builtin.isLog })
+        self.checkHosts(calls, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in owner.isJob }
+        self.checkHosts(logs, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in
+            owner.isJob && !owner.isStream
+        }
         let others = self.hosts.filter { !$0.builtin.worksInActors }
         self.checkHosts(others, in: "an actor", "not-in-actor", advice: \.adviceInActor) { owner, _ in
             owner == .actor || owner == .supervisor

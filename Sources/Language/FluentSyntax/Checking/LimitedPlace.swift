@@ -54,7 +54,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         case .actor, .actorIdentity: "in an actor"
         case .invariant: "in an invariant"
         case .alert: "in the reduce function of a window, and in functions that process the records of a key"
-        case .counter: "in the :map and :reduce functions of a define-mapreduce"
+        case .counter: "in the :map and :reduce functions of a job, and in the functions of a stream"
         }
     }
 

@@ -93,8 +93,11 @@ enum TimeUse: Comparable {
         let uses: [TimeUse] = processor.stages.enumerated().map { index, stage in
             switch stage.kind {
             case .keyBy: .unused
-            case .process where !stage.hasTimer && option(ProcessorForm.stageOption(index, "ttl")) == nil: .observable
-            case .process, .deduplicate, .join: .required
+            case .process
+            where !stage.hasTimer
+                && ["ttl", "order"].allSatisfy({ option(ProcessorForm.stageOption(index, $0)) == nil }):
+                .observable
+            case .process, .deduplicate, .join, .pattern: .required
             }
         }
         self = processor.hasWindow ? .required : uses.max() ?? .unused

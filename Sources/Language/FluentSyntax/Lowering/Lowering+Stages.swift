@@ -1,7 +1,7 @@
 extension Lowering {
     static let deduplicateUsage = "(deduplicate KEY :within \"1 h\")"
     static let processUsage =
-        "(process KEY [:ttl \"30 d\"] (on-event (lambda (event) …)) [(on-timer (lambda (time) …))])"
+        "(process KEY [:ttl \"30 d\"] [:order 'time] (on-event (lambda (event) …)) [(on-timer (lambda (time) …))])"
 
     /// Lowers a clause that repartitions records by key.
     ///
@@ -28,6 +28,18 @@ extension Lowering {
             &options
         )
         let parts = ProcessorParts(items[2...])
+        if kind == .pattern {
+            guard let names = self.lowerPattern(parts, at: place.stage, clause.range, &options) else { return nil }
+            return ProcessorForm.Stage(
+                kind: kind,
+                stepCount: place.step,
+                keyCount: keys.names.count,
+                hasKeyList: keys.isList,
+                hasTimer: false,
+                patternNames: names,
+                range: clause.range
+            )
+        }
         let functions = parts.clauses.compactMap { self.lowerStateful($0, of: kind, at: place.stage, &options) }
         guard functions.count == parts.clauses.count else { return nil }
         guard kind != .process || functions.contains("on-event") else {
@@ -64,7 +76,7 @@ extension Lowering {
         return nil
     }
 
-    private mutating func lowerStageOptions(
+    mutating func lowerStageOptions(
         _ nodes: [SyntaxNode],
         of kind: ProcessorForm.Stage.Kind,
         at stage: Int,
@@ -78,7 +90,7 @@ extension Lowering {
                 self.reportUnknownOption(option, of: kind.rawValue, among: kind.optionNames, help: help)
                 continue
             }
-            if !["name", "nil-key"].contains(option.name) { self.checkSpan(":" + option.name, value, atLeast: 1) }
+            if ["within", "ttl"].contains(option.name) { self.checkSpan(":" + option.name, value, atLeast: 1) }
             options.append(JobForm.Option(name: ProcessorForm.stageOption(stage, option.name), value: value))
         }
         return written.map(\.name)
@@ -163,6 +175,7 @@ extension ProcessorForm.Stage.Kind {
         case .deduplicate: Lowering.deduplicateUsage
         case .process: Lowering.processUsage
         case .join: Lowering.joinUsage
+        case .pattern: Lowering.patternUsage
         }
     }
 
@@ -170,7 +183,8 @@ extension ProcessorForm.Stage.Kind {
         switch self {
         case .keyBy, .join: []
         case .deduplicate: ["within", "name", "nil-key"]
-        case .process: ["ttl", "name"]
+        case .process: ["ttl", "name", "order"]
+        case .pattern: ["within", "name", "consecutive"]
         }
     }
 }

@@ -1,7 +1,7 @@
 import CoreTypes
 
 extension Lowering {
-    private static let tableOptions = ["key", "memory"]
+    private static let tableOptions = ["key", "valid-from", "memory"]
 
     /// Lowers `(table SOURCE :key :field)`, which indexes the records of a source by a field.
     mutating func lowerTable(_ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -20,7 +20,7 @@ extension Lowering {
             arguments[0],
             isAllowed: \.isBatchSource,
             role: "the source of a table",
-            as: Self.isTopic(arguments[0]) ? .streamSource : .batchSource
+            as: self.isFollowed(arguments[0]) ? .streamSource : .batchSource
         )
         for option in written where !Self.tableOptions.contains(option.name) {
             self.reportUnknownOption(option, of: "table", among: Self.tableOptions, help: usage)
@@ -38,8 +38,8 @@ extension Lowering {
         )
     }
 
-    private static func isTopic(_ source: Expression) -> Bool {
+    private func isFollowed(_ source: Expression) -> Bool {
         guard case .connector(let name, _, _) = source.kind else { return false }
-        return ConnectorName(rawValue: name)?.isTopic == true
+        return self.traits(ofConnector: name).contains(.unbounded)
     }
 }

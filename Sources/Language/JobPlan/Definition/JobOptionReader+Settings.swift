@@ -85,23 +85,28 @@ extension JobOptionReader {
         return nil
     }
 
-    mutating func memory() -> Int64? {
-        guard let value = self.values["memory"], value != .nil else { return nil }
+    mutating func size(_ option: String) -> Int64? {
+        guard let value = self.values[option], value != .nil else { return nil }
         let bytes: Int64? =
             switch value {
             case .integer(let count): count
             case .string(let text): MemorySize.bytes(of: String(decoding: text, as: UTF8.self))
             default: nil
             }
-        guard let bytes else {
+        guard let bytes, bytes >= 0 else {
             self.report(
                 "option-value",
-                ":memory needs a size, got \(value.optionText.map { "\"\($0)\"" } ?? value.typeName)",
+                ":\(option) needs a size, got \(value.optionText.map { "\"\($0)\"" } ?? value.typeName)",
                 help: MemorySize.advice,
-                option: "memory"
+                option: option
             )
             return nil
         }
+        return bytes
+    }
+
+    mutating func memory() -> Int64? {
+        guard let bytes = self.size("memory") else { return nil }
         guard bytes >= JobDefinition.memoryMinimumBytes else {
             let minimum = MemorySize.text(of: JobDefinition.memoryMinimumBytes)
             self.report("option-value", ":memory is below the minimum of \(minimum)", option: "memory")

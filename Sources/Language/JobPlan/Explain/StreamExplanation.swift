@@ -206,8 +206,13 @@ extension StreamStage.Operation {
         case .pass: return StreamStep("pass", isKeyed ? shape : "in the subtask that read the record")
         case .deduplicate(let within): return StreamStep("deduplicate", "\(shape), within \(TimeSpan.text(of: within))")
         case .join(let join): return StreamStep("join", "\(shape), \(printer.text(join.function.lambda))")
+        case .pattern(let pattern):
+            let conditions: [String] = pattern.clauses.map { printer.text($0.condition.lambda) }
+            let limit: String = TimeSpan.text(of: pattern.within)
+            return StreamStep("pattern", "\(shape) within \(limit), conditions \(conditions.joined(separator: " "))")
         case .process(let functions):
-            let ttl = functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? ""
+            let order: String = functions.isOrdered ? ", in event-time order" : ""
+            let ttl = order + (functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? "")
             let timer = functions.onTimer.map { ", on timer \(printer.text($0.lambda))" } ?? ""
             return StreamStep("process", "\(shape)\(ttl), on event \(printer.text(functions.onEvent.lambda))\(timer)")
         }

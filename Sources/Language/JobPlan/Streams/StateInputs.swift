@@ -85,10 +85,7 @@ extension StreamProcessing {
         var inputs: [String: StateInputs] = [:]
         var upstream: [Closure] = []
         for stage in self.stages {
-            switch stage.operation {
-            case .process(let functions): upstream += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
-            case .pass, .deduplicate, .join: break
-            }
+            upstream += stage.operation.emittingFunctions
             let keys = stage.group.keys + (stage.sides?.rightGroup.keys ?? [])
             if let id = stage.operatorID {
                 inputs[id] = StateInputs().adding(self.steps.prefix(stage.stepCount))

@@ -68,6 +68,8 @@ extension JobOptionReader {
         settings.driftLimit = self.span("drift-limit", atLeast: 1)
         settings.futureLimit = self.span("future-limit", atLeast: 0)
         settings.allowedLateness = self.span("allowed-lateness", atLeast: 0) ?? settings.allowedLateness
+        settings.hasAllowedLateness = self.values["allowed-lateness"] ?? .nil != .nil
+        settings.historyBytes = self.size("history") ?? settings.historyBytes
         settings.trigger = self.trigger()
         settings.late = self.sink("late")
         settings.alerts = self.sink("alerts")

@@ -111,6 +111,8 @@ package struct StreamDefinition: Sendable {
         ///
         /// It is `Int64.max` if splits never become idle.
         package var idleAfter: Int64 = 10_000
+        /// Whether a SQL table has set ``idleAfter``, and has thereby accepted that a pause makes rows late.
+        package var hasIdleAfter: Bool = false
 
         /// Whether event time follows the clock while all splits are idle.
         package var advancesWhenIdle = false
@@ -127,6 +129,10 @@ package struct StreamDefinition: Sendable {
         ///
         /// Late records still update a window's result for this long after the window ends.
         package var allowedLateness: Int64 = 0
+        package var hasAllowedLateness: Bool = false
+
+        /// The size up to which closed windows and past records are kept for late records.
+        package var historyBytes: Int64 = 1 << 30
         package var trigger = TriggerSpecification()
 
         /// Whether the program omitted the window's slide, so that ``WindowSpecification/slideStandard(ofSize:)``
@@ -202,7 +208,7 @@ package struct TriggerSpecification: Hashable, Sendable {
 
 /// The function that computes a result from the values of a key and window.
 package enum WindowReduce: Sendable {
-    /// A function of the key and the sequence of its values in arrival order.
+    /// A function of the key and the sequence of its values in the order of their event times.
     case general(Closure)
     /// One or more aggregates, and a function that takes the key and the result of each aggregate.
     case aggregates([WindowAggregate], result: Closure)
@@ -224,7 +230,7 @@ package struct WindowAggregate: Hashable, Sendable {
         /// Both `first` and `last` break ties by arrival order.
         case first
         case last
-        /// A list of the values in arrival order.
+        /// A list of the values in the order of their event times.
         case collect
         /// The N largest values, in descending order.
         case top(Int)

@@ -1,4 +1,4 @@
-import FluentSyntax
+package import FluentSyntax
 
 extension StreamGraph.Source {
     /// Whether the map or time function needs context beyond the record: lookup tables, side outputs or message
@@ -37,5 +37,21 @@ extension Constant {
     fileprivate func uses(_ matches: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
         if case .builtin(let builtin) = self { return matches(builtin) }
         return self.closures.contains { !seen.contains($0.lambda.range) && $0.uses(matches, seen) }
+    }
+}
+
+extension StreamGraph {
+    /// Returns whether any function of the stream calls a builtin that satisfies a predicate.
+    package func uses(_ predicate: (Builtin) -> Bool) -> Bool {
+        var functions: [Closure] = self.edges.map(\.map) + self.sources.compactMap(\.time?.whole)
+        for stage in self.stages {
+            functions += stage.keyed?.operation.emittingFunctions ?? []
+            if case .join(let join) = stage.keyed?.operation { functions.append(join.function) }
+            switch stage.window?.reduce {
+            case .general(let closure), .aggregates(_, let closure): functions.append(closure)
+            case nil: break
+            }
+        }
+        return functions.contains { $0.uses(predicate, []) }
     }
 }

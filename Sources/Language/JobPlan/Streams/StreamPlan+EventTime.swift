@@ -5,16 +5,51 @@ extension StreamPlan {
         return settings.allowedLateness > 0 || settings.late != nil
             || self.graph.windows.contains { $0.allowedLateness > 0 || $0.lateSide != nil }
     }
+
+    /// Returns whether the program has chosen a watermark or a policy, so that a stage drops and counts late records.
+    package func dropsLateRecords(in stage: Int, of graph: StreamGraph) -> Bool {
+        self.expectsLateRecords || self.definition.settings.hasAllowedLateness
+            || graph.stages[stage].window?.hasAllowedLateness == true
+            || graph.origins(of: .stage(stage)).contains {
+                graph.sources[$0].isExternal || graph.sources[$0].settings.outOfOrdernessBound != nil
+            }
+    }
+
+    /// Returns the edges on which the stored input is merged by event time.
+    ///
+    /// They lead from sources with event times, through keyed stages only, to a stage whose result depends on the order.
+    package func mergedEdges(of graph: StreamGraph) -> Set<Int> {
+        let calls: [StreamSourceCall] = self.definition.sources
+        var timed: Set<StreamGraph.Producer> = []
+        for (index, source) in graph.sources.enumerated() where !source.isExternal {
+            if source.time != nil || calls[source.parts].allSatisfy(\.call.hasMessages) { timed.insert(.source(index)) }
+        }
+        for (index, stage) in graph.stages.enumerated() where stage.keyed != nil {
+            let inputs: [Int] = graph.inputs(of: .stage(index))
+            if inputs.allSatisfy({ timed.contains(graph.edges[$0].producer) }) { timed.insert(.stage(index)) }
+        }
+        var edges: Set<Int> = []
+        for (index, stage) in graph.stages.enumerated().reversed() where timed.contains(.stage(index)) {
+            let dependsOnOrder: Bool =
+                switch stage.keyed?.operation {
+                case .deduplicate, .process, .pattern: true
+                case .pass, .join, nil: !edges.isDisjoint(with: graph.outputs(of: .stage(index)))
+                }
+            if dependsOnOrder { edges.formUnion(graph.inputs(of: .stage(index))) }
+        }
+        return edges
+    }
 }
 
 extension StreamGraph {
     /// Whether a stage has timers, which observe every advance of the watermark.
     package var hasTimers: Bool {
         self.stages.contains { stage in
-            guard case .keyed(let keyed) = stage.kind, case .process(let functions) = keyed.operation else {
-                return false
+            switch stage.keyed?.operation {
+            case .process(let functions): functions.onTimer != nil
+            case .pattern(let pattern): pattern.clauses.last?.name == nil
+            case .pass, .deduplicate, .join, nil: false
             }
-            return functions.onTimer != nil
         }
     }
 
@@ -24,19 +59,30 @@ extension StreamGraph {
     /// Whether the results depend on the progress of event time, and not only on the records.
     package var dependsOnTime: Bool {
         self.stages.contains { stage in
-            switch stage.kind {
-            case .window(let window):
-                switch window.specification {
-                case .tumbling, .clock, .sliding, .session: true
-                case .count, .global: false
-                }
-            case .external: true
-            case .keyed(let keyed):
-                switch keyed.operation {
-                case .pass: false
-                case .deduplicate, .join: true
-                case .process(let functions): functions.onTimer != nil || functions.timeToLive != nil
-                }
+            if case .process(let functions) = stage.keyed?.operation,
+                functions.onTimer != nil || functions.timeToLive != nil
+            {
+                return true
+            }
+            return stage.external != nil || stage.dependsOnLateness
+        }
+    }
+}
+
+extension StreamGraph.Stage {
+    /// Whether a window or a keyed stage needs state that it has already removed to process a late record.
+    package var dependsOnLateness: Bool {
+        switch self.kind {
+        case .window(let window):
+            switch window.specification {
+            case .tumbling, .clock, .sliding, .session: true
+            case .count, .global: false
+            }
+        case .external: false
+        case .keyed(let keyed):
+            switch keyed.operation {
+            case .deduplicate, .join: true
+            case .pass, .process, .pattern: keyed.operation.isOrdered
             }
         }
     }

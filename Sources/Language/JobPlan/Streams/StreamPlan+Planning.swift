@@ -100,7 +100,14 @@ extension StreamStage.Operation {
             let context = Inliner.Context(parameters: parameters, isValueUsed: false)
             let onEvent = inlined(functions.onEvent, "on-event", context)
             let onTimer = functions.onTimer.map { inlined($0, "on-timer", context) }
-            return .process(ProcessFunctions(onEvent: onEvent, onTimer: onTimer, timeToLive: functions.timeToLive))
+            let (ttl, isOrdered) = (functions.timeToLive, functions.isOrdered)
+            return .process(ProcessFunctions(onEvent: onEvent, onTimer: onTimer, timeToLive: ttl, isOrdered: isOrdered))
+        case .pattern(var pattern):
+            for (index, clause) in pattern.clauses.enumerated() {
+                let context = Inliner.Context(parameters: parameters)
+                pattern.clauses[index].condition = inlined(clause.condition, "a condition", context)
+            }
+            return .pattern(pattern)
         case .join(let join):
             let function = inlined(join.function, "join", Inliner.Context(parameters: parameters))
             return .join(StreamJoin(from: join.from, to: join.to, function: function, range: join.range))

@@ -228,6 +228,7 @@ extension StreamProcessing.Stage {
         case .pass: return "pass by \(key)"
         case .deduplicate: return "deduplicate by \(key)"
         case .process: return "process by \(key)"
+        case .pattern(let pattern): return "pattern by \(key), \(pattern.outline)"
         case .join(let join):
             guard let sides = self.sides else { preconditionFailure("a join must have sides") }
             let (from, to) = (TimeSpan.text(of: join.from), TimeSpan.text(of: join.to))

@@ -25,7 +25,7 @@ extension JobOptionReader {
     }
 
     private mutating func nilKeyPolicy(of stage: ProcessorForm.Stage, at index: Int) -> NilKeyPolicy {
-        guard stage.kind == .deduplicate || stage.kind == .join else { return .match }
+        guard stage.kind == .deduplicate || stage.kind == .join else { return stage.kind == .pattern ? .drop : .match }
         let option = ProcessorForm.stageOption(index, "nil-key")
         let standard: NilKeyPolicy = stage.kind == .join ? .drop : .pass
         guard let value = self.values[option], value != .nil else { return standard }
@@ -43,14 +43,26 @@ extension JobOptionReader {
             let within = self.span(ProcessorForm.stageOption(index, "within"), named: ":within", atLeast: 1)
             return within.map { .deduplicate(within: $0) }
         case .join: return self.join(stage, at: index).map { .join($0) }
+        case .pattern: return self.pattern(stage, at: index).map { .pattern($0) }
         case .process:
+            let isOrdered: Bool = self.isOrdered(at: index)
             let timeToLive = self.span(ProcessorForm.stageOption(index, "ttl"), named: ":ttl", atLeast: 1)
             let onEvent = self.stateful("on-event", at: index)
             let onTimer = stage.hasTimer ? self.stateful("on-timer", at: index) : nil
             return onEvent.map {
-                .process(ProcessFunctions(onEvent: $0, onTimer: onTimer, timeToLive: timeToLive))
+                .process(ProcessFunctions(onEvent: $0, onTimer: onTimer, timeToLive: timeToLive, isOrdered: isOrdered))
             }
         }
+    }
+
+    private mutating func isOrdered(at index: Int) -> Bool {
+        let option: String = ProcessorForm.stageOption(index, "order")
+        guard let value = self.values[option], value != .nil else { return false }
+        if value.optionText != "time" {
+            let help: String = "write :order 'time, or omit the option to process records as they arrive"
+            self.report("option-value", ":order cannot be \(value.sourceText)", help: help, option: option)
+        }
+        return true
     }
 
     private mutating func stateful(_ name: String, at index: Int) -> Closure? {

@@ -13,6 +13,26 @@ package struct StreamStage: Sendable {
         ///
         /// Each input is a pair of a Boolean (true for the right side) and the record.
         case join(StreamJoin)
+
+        case pattern(StreamPattern)
+
+        /// Whether records wait for the watermark, and are processed in the order of their event times.
+        package var isOrdered: Bool {
+            switch self {
+            case .process(let functions): functions.isOrdered
+            case .pattern: true
+            case .pass, .deduplicate, .join: false
+            }
+        }
+
+        /// The functions of a stage that emits records of its own.
+        var emittingFunctions: [Closure] {
+            switch self {
+            case .process(let functions): [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
+            case .pattern(let pattern): pattern.clauses.map(\.condition) + [pattern.result]
+            case .pass, .deduplicate, .join: []
+            }
+        }
     }
 
     package let operation: Operation
@@ -107,7 +127,11 @@ package struct ProcessFunctions: Sendable {
     /// expires.
     package let timeToLive: Int64?
 
-    package init(onEvent: Closure, onTimer: Closure?, timeToLive: Int64?) {
+    /// Whether the stage has `:order 'time`.
+    package let isOrdered: Bool
+
+    package init(onEvent: Closure, onTimer: Closure?, timeToLive: Int64?, isOrdered: Bool = false) {
+        self.isOrdered = isOrdered
         self.onEvent = onEvent
         self.onTimer = onTimer
         self.timeToLive = timeToLive

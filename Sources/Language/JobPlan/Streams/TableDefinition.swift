@@ -13,6 +13,15 @@ package struct TableDefinition: Sendable {
     /// If nil, the job runner chooses it.
     package let memoryBytes: Int64?
 
+    /// The time from which each row is valid, or nil if only the last row of a key is kept.
+    package let validFrom: Validity?
+
+    package enum Validity: Hashable, Sendable {
+        case field(String)
+        case messageTime
+    }
+
+    package static let validityOption: String = "valid-from"
     package static let constructor = "table"
     static let usage = "(table (distributed-files \"products.csv\" :format (csv :header true)) :key :id)"
 
@@ -25,7 +34,14 @@ package struct TableDefinition: Sendable {
         self = try reader.accepted(reader.table(call))
     }
 
-    fileprivate init(source: ConnectorCall, format: RecordFormat, key: String, memoryBytes: Int64?) {
+    fileprivate init(
+        source: ConnectorCall,
+        format: RecordFormat,
+        key: String,
+        memoryBytes: Int64?,
+        validFrom: Validity?
+    ) {
+        self.validFrom = validFrom
         self.source = source
         self.format = format
         self.key = key
@@ -63,7 +79,17 @@ extension JobOptionReader {
             self.reportTable(message, at: call)
             return nil
         }
-        return TableDefinition(source: source, format: format, key: key, memoryBytes: memory)
+        var validity: TableDefinition.Validity?
+        switch call.option(TableDefinition.validityOption) ?? .nil {
+        case .nil: break
+        case .keyword(let field): validity = .field(field)
+        case .symbol("message-time") where source.traits.contains(.unbounded) && !source.traits.contains(.files):
+            validity = .messageTime
+        default:
+            self.reportTable("the :valid-from of a table must be a field, or 'message-time for a topic", at: call)
+            return nil
+        }
+        return TableDefinition(source: source, format: format, key: key, memoryBytes: memory, validFrom: validity)
     }
 
     private mutating func reportTable(_ message: String, at call: ConnectorCall) {

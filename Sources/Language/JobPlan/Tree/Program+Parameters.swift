@@ -92,10 +92,7 @@ extension StreamPlan {
         var lambdas = graph.sources.flatMap { [$0.map.closure.lambda] + ($0.time.map { [$0.whole.lambda] } ?? []) }
         for (index, stage) in graph.stages.enumerated() {
             lambdas += graph.outputs(of: .stage(index)).map { graph.edges[$0].map.lambda }
-            if case .process(let functions) = stage.keyed?.operation {
-                lambdas.append(functions.onEvent.lambda)
-                if let onTimer = functions.onTimer { lambdas.append(onTimer.lambda) }
-            }
+            lambdas += stage.keyed?.operation.emittingFunctions.map(\.lambda) ?? []
             switch stage.window?.reduce {
             case nil: break
             case .general(let closure): lambdas.append(closure.lambda)

@@ -151,6 +151,7 @@ package struct JobDocument: Codable, Sendable {
         /// The sources and operators of each stream, with their inputs and record counts.
         package let graphs: [[StreamVertex]]?
         package let sinks: [[SinkVertex]]?
+        package let counters: [[String: Int64]]?
 
         /// The running batch jobs.
         package let batches: [Batch]?
@@ -161,6 +162,7 @@ package struct JobDocument: Codable, Sendable {
                 var status = stream.status
                 if let operators, operators.indices.contains(index) { status.operators = operators[index] }
                 if let graphs, graphs.indices.contains(index) { status.graph = graphs[index] }
+                if let counters, counters.indices.contains(index) { status.counters = counters[index] }
                 if let warnings, warnings.indices.contains(index) { status.warnings = warnings[index] }
                 return status
             }
@@ -257,6 +259,7 @@ extension JobDocument.Progress {
         self.warnings = streams.map(\.warnings)
         self.graphs = streams.map(\.graph)
         self.sinks = streams.map(\.sinks)
+        self.counters = streams.map(\.counters)
         self.situation = report.situation
         self.streams = streams.map { StreamStatusDocument($0) }
         self.operators = streams.map(\.operators)

@@ -64,6 +64,9 @@ struct WorkerCommand: ToolCommand {
     @Flag(help: "Write checkpoints and messages that 0.5.0 can read.")
     var withoutSections = false
 
+    @Flag(help: "Write checkpoints and messages that 0.6.0 can read.")
+    var withoutHistory: Bool = false
+
     @Flag(help: "Run the small views that the parent node sends.")
     var shared: Bool = false
 
@@ -99,6 +102,7 @@ struct WorkerCommand: ToolCommand {
         }
         if self.mixedCluster { CheckpointFormats.restrict() }
         if self.withoutSections { CheckpointFormats.omitSections() }
+        if self.withoutHistory { CheckpointFormats.omitHistory() }
         if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }
         if self.shared, let credentials { return self.runViews(of: credentials, console) }
         guard let token = self.token ?? Self.inheritedToken, let manager, let place else { return .refused }

@@ -26,7 +26,10 @@ struct JobDocumentReport {
             let count = workers.count == 1 ? "a worker" : "\(workers.count) workers"
             text.add("  \(count) on node\(nodes.count == 1 ? "" : "s") \(nodes.joined(separator: ", "))")
         }
-        for stream in self.job.progress?.streams ?? [] { text.add("  \(Self.line(of: stream.status))") }
+        for status in self.job.progress?.statuses ?? [] {
+            text.add("  \(Self.line(of: status))")
+            for counter in JobReport.lines(of: status.counters) { text.add("    counter \(counter)") }
+        }
         for batch in self.job.progress?.batches ?? [] {
             for line in StageTable(batch.status.operators)?.lines ?? [] { text.add(line) }
         }

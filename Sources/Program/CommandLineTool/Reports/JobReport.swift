@@ -37,7 +37,7 @@ struct JobReport: Sendable {
         }
         if let stream = summary.stream { lines += self.rows(of: stream) }
         if summary.spilledRuns > 0 { lines.append(self.row("spilled", self.spilled)) }
-        for (index, counter) in Self.lines(of: summary.counters).enumerated() {
+        for (index, counter) in Self.lines(of: summary.stream?.status.counters ?? summary.counters).enumerated() {
             lines.append(self.row(index == 0 ? "counters" : "", counter))
         }
         if summary.rejectedRecords > 0 { lines += self.rejected }

@@ -26,7 +26,15 @@ struct StreamStatusReport {
         }
         let operators = JSONValue.Member("operators", .array(self.status.operators.map(OperatorTable.json)))
         let health = JobHealth(streams: [self.status], now: now)
-        return .object(members + [operators, .init("graph", self.graph), .init("health", health.json)])
+        let counters = self.status.counters.sorted { $0.key < $1.key }.map {
+            JSONValue.Member($0.key, .integer($0.value))
+        }
+        return .object(
+            members + [
+                operators, .init("graph", self.graph), .init("counters", .object(counters)),
+                .init("health", health.json),
+            ]
+        )
     }
 
     var graph: JSONValue {
@@ -64,6 +72,7 @@ struct StreamStatusReport {
         }
         let head = ["TOTALS"] + RecordCounts.fields.map { $0.name.uppercased() }
         return TextTable.text([head] + rows).split(separator: "\n").map { "  \($0)" }
+            + JobReport.lines(of: self.status.counters).map { "  counter \($0)" }
     }
 
     private func operators(now: Int64) -> [String] {

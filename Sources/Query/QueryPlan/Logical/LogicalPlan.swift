@@ -55,6 +55,9 @@ package final class PlanIdentifiers {
     /// Whether a statement has a temporal join, which must choose among equal times in the same way as a stream.
     package var hasVersions = false
 
+    /// Whether a join with a database has `FOR SYSTEM_TIME AS OF`, so that a stream must see its changes.
+    package var followsDatabases: Bool = false
+
     package let nullTimes = NullTimeWarnings()
 
     package init() {}
@@ -238,6 +241,19 @@ extension LogicalPlan {
             case .mark(let column, _): self.columns + [column]
             }
         return LogicalPlan(.join(kind, condition: condition), [self, right], columns: columns)
+    }
+
+    /// The tables that the plan scans.
+    package var tables: [any Table] {
+        var (pending, seen, tables) = ([self], Set<Int>(), [any Table]())
+        while let plan = pending.popLast() {
+            pending += plan.inputs
+            if case .shared(let shared) = plan.operation, seen.insert(shared.id).inserted {
+                pending.append(shared.plan)
+            }
+            if case .scan(let table, _) = plan.operation { tables.append(table) }
+        }
+        return tables
     }
 
     package func sorted(by keys: [SortKey]) -> LogicalPlan {

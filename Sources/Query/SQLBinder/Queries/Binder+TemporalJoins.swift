@@ -39,7 +39,7 @@ extension Binder {
         guard time.readsColumns || time.isVolatile else {
             throw .unsupportedSyntax("FOR SYSTEM_TIME AS OF a fixed time", help, at: syntax.range)
         }
-        let tables = Self.tables(in: relation.plan)
+        let tables = relation.plan.tables
         let isChanging = tables.contains {
             ($0 as? any StreamTable).map { !$0.streaming.isBounded || $0.streaming.watermark != nil } ?? false
         }
@@ -48,6 +48,7 @@ extension Binder {
         else {
             guard isChanging else {
                 for table in tables where self.history(of: table) != nil { self.warnOfMissingVersions(of: table) }
+                if tables.contains(where: \.isDatabase) { self.context.identifiers.followsDatabases = true }
                 return relation.plan
             }
             throw QueryError(
@@ -80,18 +81,6 @@ extension Binder {
         self.context.identifiers.identity(of: table) as? TableReference
     }
 
-    private static func tables(in root: LogicalPlan) -> [any Table] {
-        var (pending, seen, tables) = ([root], Set<Int>(), [any Table]())
-        while let plan = pending.popLast() {
-            pending += plan.inputs
-            if case .shared(let shared) = plan.operation, seen.insert(shared.id).inserted {
-                pending.append(shared.plan)
-            }
-            if case .scan(let table, _) = plan.operation { tables.append(table) }
-        }
-        return tables
-    }
-
     /// Returns the versions of a plan that only filters and projects a keyed table or the latest row of each key.
     private func versions(of plan: LogicalPlan, _ type: SQLType) throws(QueryError) -> Versions? {
         switch plan.operation {
@@ -109,7 +98,7 @@ extension Binder {
             guard window.calls.map(\.call.function) == ["row_number"], let first = window.order.first,
                 first.isDescending, [.timestamp, .timestamptz].contains(first.expression.type)
             else { return nil }
-            for table in Self.tables(in: plan) where self.history(of: table) != nil {
+            for table in plan.tables where self.history(of: table) != nil {
                 self.warnOfMissingVersions(of: table)
             }
             var versions = try self.periods(of: plan.input, .view, keys: window.partition, order: window.order, type)

@@ -22,6 +22,9 @@ package struct StreamLookups: Sendable {
     /// A hash of the rows that ignores their order, if the query relies on the keys of its lookup tables.
     package private(set) var fingerprint: UInt64?
 
+    /// The lookups that are read repeatedly, and the function that returns their newest rows and the number of the read.
+    package var reloads: (lookups: Set<Int>, latest: @Sendable () throws(QueryError) -> (number: Int, StreamLookups)?)?
+
     /// Creates an empty set of lookups.
     package init() {}
 
@@ -65,7 +68,14 @@ package struct StreamLookups: Sendable {
         let probe = try JoinProbe(join, buildStorages: self.storages[lookup], context, next: next)
         probe.countedSides.probe = true
         probe.begin(table)
-        return LookupProbe(probe)
+        guard let reloads = self.reloads, reloads.lookups.contains(lookup) else { return LookupProbe(probe) }
+        var current: Int?
+        return LookupProbe(probe) { () throws(QueryError) in
+            guard let (number, latest) = try reloads.latest(), exchange(&current, with: number) != number,
+                let table = latest.tables[Index(lookup: lookup, keys: join.keys)]
+            else { return }
+            probe.begin(table)
+        }
     }
 }
 
@@ -73,10 +83,18 @@ package struct StreamLookups: Sendable {
 final class LookupProbe: BatchConsumer {
     let probe: JoinProbe
 
-    init(_ probe: JoinProbe) { self.probe = probe }
+    private let refresh: (() throws(QueryError) -> Void)?
+
+    init(_ probe: JoinProbe, refresh: (() throws(QueryError) -> Void)? = nil) {
+        (self.probe, self.refresh) = (probe, refresh)
+    }
 
     var isSatisfied: Bool { false }
 
-    func consume(_ batch: ColumnBatch) throws(QueryError) { try self.probe.join(batch) }
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        try self.refresh?()
+        try self.probe.join(batch)
+    }
+
     func flush() {}
 }

@@ -122,7 +122,11 @@ struct StreamAssembly {
     }
 
     /// Returns the sources from which the tables are read.
-    func tables(_ calls: [ConnectorCall], warnings: DataWarnings? = nil) throws(EvaluationError) -> [TableSource] {
+    func tables(
+        _ calls: [ConnectorCall],
+        warnings: DataWarnings? = nil,
+        skipsErrors: Bool = false
+    ) throws(EvaluationError) -> [TableSource] {
         var tables: [TableSource] = []
         for call in calls {
             guard call.name == TableDefinition.constructor else {
@@ -131,10 +135,23 @@ struct StreamAssembly {
             }
             do {
                 let definition = try TableDefinition(call)
-                let made = try self.connectors.makeSource(definition.source.settings(overwriting: false))
-                    .reportingLosses(to: warnings)
+                var settings: ConnectorSettings = definition.source.settings(overwriting: false)
+                // The last row of a key replaces the earlier ones.
+                if definition.source.traits.contains(.messages) {
+                    settings = settings.setting(CorrectionHeader.option, to: .boolean(true))
+                }
+                let made = try self.connectors.makeSource(settings).reportingLosses(to: warnings)
                 let source = InferringSource.wrapping(made, decodedBy: DecodeStep(format: definition.format))
-                tables.append(TableSource(definition, source: source, warnings: warnings))
+                let isDatabase: Bool = made.capabilities.isDatabase
+                tables.append(
+                    TableSource(
+                        definition,
+                        source: source,
+                        warnings: warnings,
+                        isDatabase: isDatabase,
+                        skipsErrors: skipsErrors
+                    )
+                )
             } catch let error as ConnectorError {
                 throw EvaluationError(.host(message: error.message), at: call.range)
             } catch let error as JobDefinitionError {

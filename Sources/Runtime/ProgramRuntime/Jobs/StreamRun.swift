@@ -179,7 +179,8 @@ extension ProgramContext {
         var endpoints = endpoints
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(
             compiled.tables,
-            warnings: compiled.warnings
+            warnings: compiled.warnings,
+            skipsErrors: compiled.skipsErrors
         )
         let run = self.options
         let launch = StreamLaunch(job.id, self.source, run.streaming, run.settings, self.observer, run.trace)

@@ -162,13 +162,17 @@ package struct WorkerProgram: Sendable {
             external: try assembly.operators(of: queries, description, limits: limits),
             limits: limits
         )
-        let tables = try assembly.tables(stream.tables, warnings: limits.warnings)
+        let tables = try assembly.tables(stream.tables, warnings: limits.warnings, skipsErrors: stream.skipsErrors)
         // Remove the files left by workers that were killed earlier.
         if stream.keepsKeys { LocalScratchSpace().removeLeftovers(in: description.spillDirectory) }
         var prepared = PreparedStream(
             stream: stream,
             sources: sources,
-            tables: try TableSource.read(tables, bytesLimit: stream.tableBytesLimit),
+            tables: try TableSource.read(
+                tables,
+                bytesLimit: stream.tableBytesLimit,
+                for: sources.areBounded ? .boundedStream : .following
+            ),
             spill: DiskSpillStore(disk: LocalDisk(), directory: description.spillDirectory),
             cold: RocksTier(scratch: LocalScratchSpace(), directory: description.spillDirectory),
             failure: { FailureText(source: source, sight: RecordExcerpt(sources.parts.map(\.source))).failure(of: $0) }

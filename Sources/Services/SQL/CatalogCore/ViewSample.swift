@@ -49,7 +49,7 @@ package struct ViewSample: Sendable {
             warnings.append(HealthWarning(checkpointAge: now - checkpointAt, freshness: freshness))
         }
         if let lateRecords, lateRecords > 0, !reported.has(.lateRecords) {
-            let verdict = StreamDiagnosis.Verdict.lateRecords(lateRecords, cause: nil, isChosen: true)
+            let verdict = StreamDiagnosis.Verdict.lateRecords(lateRecords, cause: nil)
             warnings.append(HealthWarning(.lateRecords, verdict.weight, verdict.description))
         }
         self.health = JobHealth(warnings)

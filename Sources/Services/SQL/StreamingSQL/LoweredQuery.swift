@@ -118,7 +118,9 @@ struct LoweredQuery: Sendable {
                 case .deadLetter(let sink):
                     .deadLetter(ConnectorCall(name: sink.name, arguments: [], options: [], range: nowhere))
                 }
-            settings.idleAfter = table.idleAfter ?? settings.idleAfter
+            (settings.idleAfter, settings.hasIdleAfter) = (
+                table.idleAfter ?? settings.idleAfter, table.idleAfter != nil
+            )
             settings.futureLimit = table.futureLimit
             settings.advancesWhenIdle = table.advancesWhenIdle
             self.graph.addExternalSource(

@@ -173,8 +173,14 @@ struct PlannedStreamQuery: PlannedStream {
     }
 
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream {
-        let lookups = try StreamLookups(self.lowered.query, resources) { plan, limit throws(QueryError) in
-            try self.draft.rows(of: plan, resources, limitBytes: limit)
+        let (query, draft) = (self.lowered.query, self.draft)
+        var lookups = try StreamLookups(query, resources) { plan, limit throws(QueryError) in
+            try draft.rows(of: plan, resources, limitBytes: limit)
+        }
+        if draft.identifiers.followsDatabases, draft.view == nil, !query.usesLookupKeys {
+            try lookups.followDatabases(of: query, limitBytes: resources.lookupBytes) { plan throws(QueryError) in
+                try draft.rows(of: plan, resources, limitBytes: resources.lookupBytes)
+            }
         }
         Tenant.current?.reserve(Int64(lookups.byteCount))
         self.inputs?.begin(

@@ -36,6 +36,9 @@ struct KafkaConfiguration: Sendable {
     let group: String?
     private(set) var isReadOnly = false
 
+    /// Whether a source passes on the messages that have a ``CorrectionHeader``, instead of failing.
+    private(set) var readsCorrections = false
+
     /// The librdkafka properties from the program or the defaults.
     private let properties: [String: String]
 
@@ -55,6 +58,7 @@ struct KafkaConfiguration: Sendable {
         self.brokers = try Self.brokers(call, defaults)
         self.group = call.text("group") ?? defaults.group
         self.isReadOnly = defaults.isReadOnly
+        self.readsCorrections = call.boolean(CorrectionHeader.option) == true
         var properties: [String: String] = [:]
         for (name, value) in defaults.properties.sorted(by: { $0.key < $1.key }) {
             let called = "the default \(KafkaDefaults.prefix)\(name)"

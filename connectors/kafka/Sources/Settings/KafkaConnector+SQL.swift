@@ -25,7 +25,7 @@ extension KafkaConnector: OptionTranslator {
     package var tableOptions: [String] {
         [
             "topic_pattern", "pattern", "brokers", "group", "from", "exactly_once", "headers", "format", "key_format",
-            "properties", "until", "key_fields",
+            "properties", "until", "key_fields", "corrections",
         ]
     }
 
@@ -42,6 +42,7 @@ extension KafkaConnector: OptionTranslator {
             let help = "declare a PRIMARY KEY to read and write tombstones"
             throw QueryError("unknown-option", "a table has no option tombstones", help: help)
         }
+        if table.hasPrimaryKey { table.rest[CorrectionHeader.option] = TableOption(.text("true")) }
         try table.translateKafka()
     }
 }

@@ -26,6 +26,20 @@ extension KafkaReader {
         return type == RD_KAFKA_TIMESTAMP_NOT_AVAILABLE || time < 0 ? nil : time
     }
 
+    /// Throws if a message corrects an earlier result.
+    @inline(__always)
+    func refuseCorrection(
+        _ message: StreamMessage,
+        in partition: @autoclosure () -> TopicPartition
+    ) throws(ConnectorError) {
+        var headers: OpaquePointer?
+        guard let native = unsafe message.handle?.assumingMemoryBound(to: rd_kafka_message_t.self),
+            unsafe rd_kafka_message_headers(native, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR,
+            unsafe CorrectionHeader.nameBytes.withUnsafeBytes({ unsafe self.header($0, of: message) != nil })
+        else { return }
+        throw CorrectionHeader.refusal(at: "offset \(message.position) of \(partition().name)")
+    }
+
     func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer? {
         guard let message = unsafe message.handle?.assumingMemoryBound(to: rd_kafka_message_t.self) else { return nil }
         var headers: OpaquePointer?

@@ -386,6 +386,9 @@ final class KafkaReader: LogReader {
                 try self.follow(outcome, number)
                 continue
             }
+            if !self.configuration.readsCorrections {
+                try self.refuseCorrection(taken, in: self.splits[number].partition)
+            }
             if outcome == .takeFirst { self.landmarks.note(self.splits[number].partition, taken) }
             if merge?.add(taken, now: now) == nil { block.append(taken) } else { unsafe self.messages[index] = nil }
         }

@@ -17,8 +17,19 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     var sinkCapabilities: SinkCapabilities {
         let rows = WriterRows(target: self.target)
         let markers = WriterMarkers(writer: rows.writer, record: rows.record)
-        return .init { ($0.probe, $0.constraints, $0.writerMarkers) = (self.probe, self, markers) }
+        return .init {
+            ($0.probe, $0.constraints, $0.writerMarkers, $0.hasKey) = (self.probe, self, markers, self.hasKey)
+        }
     }
+
+    /// Returns whether every row is upserted, which is not certain if the server can generate a part of the key.
+    @Sendable private func hasKey() throws(ConnectorError) -> Bool {
+        let table: TargetTable
+        do { table = try self.target.table() } catch { throw self.target.error(error) }
+        let key: [Int] = table.schema.primaryKey
+        return !key.isEmpty && !key.contains { table.columns[$0].hasDefault || table.columns[$0].isGenerated }
+    }
+
     var recordForm: OutputForm { .lines }
     var wantsExactlyOnce: Bool? { self.target.address.call.boolean("exactly-once") }
 

@@ -21,6 +21,7 @@ final class PostgresTable: Table {
         self.description = description
     }
 
+    var isDatabase: Bool { true }
     var summary: String { self.address.description }
     var fields: [Field] { self.description.schema.fields }
     var statistics: TableStatistics { TableStatistics(rowCount: self.description.rowCount) }

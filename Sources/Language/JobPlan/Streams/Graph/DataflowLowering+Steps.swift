@@ -58,6 +58,7 @@ extension DataflowLowering {
             grouping: processing.group.text
         )
         (window.allowedLateness, window.trigger) = (segment.settings.allowedLateness, segment.settings.trigger)
+        window.hasAllowedLateness = segment.settings.hasAllowedLateness
         if let late = segment.settings.late {
             let name = "\(flow)-late"
             let number = 1 + self.sinks.count { $0.name == name || $0.name.hasPrefix("\(name).") }

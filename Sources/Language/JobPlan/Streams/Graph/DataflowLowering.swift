@@ -227,8 +227,8 @@ struct DataflowLowering {
         let inputs = (emission.group.keys.map(\.function) + (emission.columns ?? []) + emission.sortKeys).map(
             \.asClosure
         )
-        if case .process(let functions) = stage.keyed?.operation {
-            output.inputs.functions += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
+        if let functions = stage.keyed?.operation.emittingFunctions, !functions.isEmpty {
+            output.inputs.functions += functions
             output.hasWindowTime = false
         }
         var state: StateInputs = output.inputs

@@ -78,7 +78,7 @@ extension StreamGraph {
         let rules = later.map(\.tombstones).filter { $0 != .skip }
         guard let keyed = stage.keyed, !rules.isEmpty else { return options }
         switch keyed.operation {
-        case .join: break
+        case .join, .pattern: break
         case .process: options.tombstones = .undecided
         case .pass, .deduplicate:
             let isForwarded = options.keepsKey && !rules.contains(.undecided)

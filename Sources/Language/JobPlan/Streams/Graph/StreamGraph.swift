@@ -43,6 +43,8 @@ package struct StreamGraph: Sendable {
         package internal(set) var reduce: WindowReduce
         package let grouping: String
         package var allowedLateness: Int64 = 0
+        /// Whether the program has set the allowed lateness, even to 0.
+        package var hasAllowedLateness: Bool = false
         package var trigger = TriggerSpecification()
 
         /// The side output for late records, or nil if they go to the stream's `:late` sink.
@@ -111,6 +113,9 @@ package struct StreamGraph: Sendable {
 
         /// The parts of source messages that the edge carries, or the options of the sink to which it leads.
         package internal(set) var messages = MessageOptions()
+
+        /// Whether a step of the edge can discard a record.
+        package var canDrop: Bool { self.trace?.steps.contains(where: \.drops) ?? false }
 
         /// The union whose records the edge carries together with other edges, if any.
         package internal(set) var union: Union?

@@ -108,6 +108,17 @@ final class IntervalJoinOperator: TimedOperator {
         return self.state.watermark.clampedSum((-longest).flooredQuotient(1_000))
     }
 
+    func earliestOutput() throws(QueryError) -> Int64 {
+        guard let reach = self.sides.filter(\.keepsUnmatched).map(\.reach.upperBound).max(),
+            reach <= Self.heldReachLimit,
+            let expiry = try self.store.firstTimerTime()
+        else { return .max }
+        return expiry.clampedSum(-reach).flooredQuotient(1_000)
+    }
+
+    /// The longest interval in microseconds for which other output waits, which is below the limit of such a wait.
+    private static let heldReachLimit: Int64 = 90_000_000
+
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
         let time = self.sides[input].time
         let rows = try time.timelyRows(of: batch, at: .min, lateCount: &self.state.lateCount)

@@ -70,10 +70,13 @@ final class WindowAggregateOperator: TimedOperator {
             rows.columns[self.layout.sliceColumn].int64s, rows.columns[self.layout.countColumn].int64s
         )
         self.state.mergedCount &+= (0..<rows.count).reduce(-rows.count) { $0 &+ Int(counts[$1]) }
-        let first = self.grid.slices(ofWindow: self.grid.firstOpenWindow(at: self.state.watermark)).lowerBound
+        let open: Int64 = self.grid.firstOpenWindow(at: self.state.watermark)
+        let (first, last) = (
+            self.grid.slices(ofWindow: open).lowerBound, self.grid.slices(ofWindow: open - 1).upperBound
+        )
         let timely = Selection(rows.count) { slices[$0] >= first }
-        if timely.count < rows.count {
-            for row in 0..<rows.count where slices[row] < first { self.state.lateCount += Int(counts[row]) }
+        for row in 0..<rows.count where slices[row] < first || slices[row] <= last {
+            self.state.lateCount += Int(counts[row])
         }
         let kept = rows.keeping(timely)
         self.ranges?.invalidate(kept.columns[self.layout.sliceColumn])

@@ -102,6 +102,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
     /// Whether the worker must write checkpoints that the previous release reads.
     package var isClusterMixed = false
     package var omitsSections = false
+    package var omitsHistory: Bool = false
 
     package init(
         host: String = "127.0.0.1",
@@ -150,6 +151,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         if let credentials { arguments += ["--credentials", credentials] }
         if self.isClusterMixed { arguments.append("--mixed-cluster") }
         if self.omitsSections { arguments.append("--without-sections") }
+        if self.omitsHistory { arguments.append("--without-history") }
         if let memorySeat { arguments += ["--memory-seat", String(memorySeat)] }
         if let stateDirectory { arguments += ["--state", stateDirectory] }
         if let outputDirectory { arguments += ["--outputs", outputDirectory] }

@@ -16,6 +16,9 @@ package enum CheckpointFormats {
     /// Makes the process write what 0.5.0 reads, because its cluster is being upgraded.
     package static func omitSections() { MessageSections.disable() }
 
+    /// Makes the process write what 0.6.0 reads, because its cluster is being upgraded.
+    package static func omitHistory() { ReleasedStreams.require() }
+
     package static var hasSections: Bool { MessageSections.areEnabled }
     package static var hasDividedRuns: Bool { self.isRestricted.load() == 0 }
     static var hasShares: Bool { self.isRestricted.load() == 0 }

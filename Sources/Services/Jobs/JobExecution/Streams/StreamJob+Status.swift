@@ -146,7 +146,7 @@ extension StreamJob {
     private func addHistory(_ state: State, to status: inout StreamStatus) {
         let totals = self.totals(state)
         (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(title: self.title(ofSource:)))
-        status.latePolicy = totals.areLateByChoice ? 1 : nil
+        status.counters = totals.counters
         status.sinks = totals.sinks(main: self.endpoints.sink.summary, sides: self.endpoints.sides.map(\.sink.summary))
         status.warnings = self.warnings.current.all + (self.counters.inputRecords > 0 ? [] : state.restoredMismatches)
         if let missing = self.missingFields, missing.severity != .problem { status.warnings.append(missing) }

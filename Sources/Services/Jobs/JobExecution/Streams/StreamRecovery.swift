@@ -197,7 +197,8 @@ struct StreamRecovery {
         (stored.ownerIDs, stored.hasDiscardedState) = (
             Set(manifest.owners.map(\.operatorID)), manifest.hasDiscardedState
         )
-        stored.occupiedIDs = Set(manifest.pieces.filter { $0.keyCount > 0 }.map(\.owner.operatorID))
+        let open = manifest.pieces.filter { $0.keyCount > 0 && !LateHistory.owns(piece: $0.name) }
+        stored.occupiedIDs = Set(open.map(\.owner.operatorID))
         stored.operatorsWithGaps = manifest.operatorsWithGaps
         var program = StateComparison.Side(stream.name, stream.signatures, parallelism: stream.parallelism)
         (program.fingerprints, program.isQuery) = (job.fingerprints, stream.external != nil)

@@ -89,7 +89,8 @@ extension StreamRunner {
     /// Loads the lookup tables, in the background if an object store may delay them.
     func readTables() throws(ConnectorError) -> [LookupTable] {
         let (tables, limit) = (self.job.endpoints.tables, self.job.stream.tableBytesLimit)
-        let read = { @Sendable () throws(ConnectorError) in try TableSource.read(tables, bytesLimit: limit) }
+        let use: TableSource.Use = self.job.endpoints.sources.areBounded ? .boundedStream : .following
+        let read = { @Sendable () throws(ConnectorError) in try TableSource.read(tables, bytesLimit: limit, for: use) }
         guard let place = tables.lazy.compactMap(\.remoteSummary).first else { return try read() }
         return try self.job.waiting(for: place, read)
     }

@@ -138,7 +138,8 @@ struct StreamRunner {
             try self.claimSinks()
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
-            self.deliveries.noteSplits(count: splits.count)
+            // The records of timers are interleaved with the others like those of another split.
+            self.deliveries.noteSplits(count: splits.count + (self.job.stream.graph.hasTimers ? 1 : 0))
             let newest = try self.deliveries.open(from: self.recovery.manifest, lastNumber: self.recovery.lastNumber)
             self.coordinator.skipNumbers(through: newest)
             try self.refuseDiscardedState(splits)

@@ -88,6 +88,12 @@ extension NodeMetrics {
         }
         // These are gauges, because a restart returns them to the values in a checkpoint, not to zero.
         self.add("stream_records", "Record counts of a source or an operator across all restarts.", .gauge, values)
+        let counters: [(String, Int64)] = streams.flatMap { labels, status in
+            status.counters.sorted { $0.key < $1.key }.map {
+                (labels + "," + Self.labels([("counter", $0.key)]), $0.value)
+            }
+        }
+        self.add("stream_counter", "Sum of a counter of the stream's functions across all restarts.", .gauge, counters)
     }
 
     /// The status of an operator with its labels.

@@ -12,11 +12,13 @@ final class ClusterVersions: Sendable {
     var isMixed: Bool { self.state.withLock { $0.version < JobCatalog.sharesVersion } }
     var hasSections: Bool { self.state.withLock { $0.version >= JobCatalog.sectionsVersion } }
 
+    var hasHistory: Bool { self.state.withLock { $0.version >= JobCatalog.historyVersion } }
+
     /// Determines whether the cluster is mixed, and calls `finish` unless no leader replies.
     func check(on node: isolated ClusterNode, _ finish: @escaping @Sendable (_ isMixed: Bool) -> Void) {
         let confirmed = self.state.withLock { $0.confirmed }
         let version = max(node.version(of: .jobs), confirmed ?? 0)
-        guard version < JobCatalog.sectionsVersion, confirmed == nil else {
+        guard version < JobCatalog.historyVersion, confirmed == nil else {
             self.state.withLock { $0.version = version }
             return finish(self.isMixed)
         }

@@ -370,7 +370,7 @@ final class ClusterWorkers: Sendable {
             self.noteEnd(of: worker, end)
             notify(end)
         }
-        let shares: Bool = order.mayShare && self.versions.hasSections && SharedWorkers.isSmall(folder)
+        let shares: Bool = order.mayShare && self.versions.hasHistory && SharedWorkers.isSmall(folder)
         do {
             // Hold the lock until the process is registered, so that an immediate exit is handled after the
             // registration.
@@ -402,7 +402,7 @@ final class ClusterWorkers: Sendable {
         )
         let seat = self.memory.add(workerOf: [order.job])
         (launcher.memorySeat, launcher.isClusterMixed) = (seat?.seat, order.isClusterMixed)
-        launcher.omitsSections = !self.versions.hasSections
+        (launcher.omitsSections, launcher.omitsHistory) = (!self.versions.hasSections, !self.versions.hasHistory)
         let address = ManagerAddress(host: order.host, port: order.port, token: token)
         do {
             let id = WorkerID(place: order.place, incarnation: order.incarnation)

@@ -19,6 +19,8 @@ extension JobCatalog {
     package static let drainVersion: Int = 9
     /// The version of the jobs service that reads the sections of manifests and messages, and the kinds of failures.
     package static let sectionsVersion: Int = 9
+    /// The version of the jobs service whose streams merge their stored input and keep their closed windows.
+    package static let historyVersion: Int = 10
 }
 
 extension JobSubmission {
@@ -41,7 +43,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.namedLookupsVersion,
+        version: JobCatalog.historyVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

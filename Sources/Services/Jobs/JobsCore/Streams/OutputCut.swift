@@ -1,4 +1,4 @@
-/// What the sources knew at a barrier about the input that follows it.
+/// What the sources and operators knew at a barrier about the records that follow it.
 package struct InputFrontier: Hashable, Sendable {
     /// The lowest event time that a split with unread records has reached, or the maximum value if there is none.
     package var unreadTime: Int64
@@ -9,6 +9,14 @@ package struct InputFrontier: Hashable, Sendable {
     package init(unreadTime: Int64 = .max, age: Int64 = 0) {
         self.unreadTime = unreadTime
         self.age = age
+    }
+
+    /// Creates the frontier of an operator that may still emit a record with the given time.
+    ///
+    /// That time is exact, so later output may precede the record by the whole of the promised disorder.
+    package init(earliestOutput: Int64) {
+        let slack: Int64 = OutputCut.promisedDisorder - OutputCut.disorderLimit
+        self.init(unreadTime: min(earliestOutput, .max - slack) + slack)
     }
 
     package static func + (left: Self, right: Self) -> Self {
@@ -31,6 +39,9 @@ package struct OutputCut: Sendable {
 
     /// The disorder that is not corrected, which is a quarter of the default watermark delay.
     package static let disorderLimit: Int64 = 500
+
+    /// The watermark delay with which another job can read the output.
+    static let promisedDisorder: Int64 = 2_000
 
     /// How long the confirmed end of a split stays valid, which is less than the default watermark delay.
     private static let evidenceLifetime: Int64 = 1_200

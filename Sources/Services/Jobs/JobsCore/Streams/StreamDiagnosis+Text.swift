@@ -14,9 +14,8 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .slowFunction: .note
         case .notRunning, .sourceUnavailable, .checkpointsFailing, .readingStalled: .problem
         case .sinkUnavailable, .restarting: .problem
-        case .lateRecords(_, _, let isChosen): isChosen ? .note : .problem
-        // Without the program's consent, a failed record fails the job.
-        case .rejectedRecords: .note
+        // Without the program's consent, a record is never dropped.
+        case .lateRecords, .rejectedRecords: .note
         }
     }
 
@@ -43,7 +42,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .stopping: "the stream is stopping: it is taking a final checkpoint or firing its windows"
         case .sourceUnavailable(let reason): "the source reports a problem: \(reason)"
         case .sinkUnavailable(let reason): "the output cannot be delivered at present: \(reason)"
-        case .lateRecords(let count, let cause, _):
+        case .lateRecords(let count, let cause):
             "\(Self.records(count)) dropped as late" + (cause.map { ": \($0)" } ?? "")
         case .rejectedRecords(let count, let names): Self.text(ofRejected: count, by: names)
         case .checkpointsFailing(let reason):

@@ -18,7 +18,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         /// Requests to an external system are being retried.
         case retrying(String)
         /// Records were dropped as late, in this run or before a restart.
-        case lateRecords(Int64, cause: String?, isChosen: Bool = false)
+        case lateRecords(Int64, cause: String?)
         /// The given sources and operators skipped records because of errors, in this run or before a restart.
         case rejectedRecords(Int64, by: [String])
         case checkpointsFailing(reason: String)
@@ -135,7 +135,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         let late = max(total.late, status.lateRecords ?? 0)
         let rejected = max(total.rejected, status.rejectedRecords ?? 0)
         let names = status.graph.filter { $0.counts.rejected > 0 }.map(\.name)
-        return (late > 0 ? [.lateRecords(late, cause: status.lateCause, isChosen: status.latePolicy == 1)] : [])
+        return (late > 0 ? [.lateRecords(late, cause: status.lateCause)] : [])
             + (rejected > 0 ? [.rejectedRecords(rejected, by: names)] : [])
     }
 

@@ -95,7 +95,7 @@ package struct StreamReports: Sendable {
         (status.inputRecords, status.outputRecords, status.lateRecords, status.rejectedRecords) = (0, 0, 0, 0)
         (status.inputPerSecond, status.outputPerSecond) = (0, 0)
         (status.graph, status.sinks, status.lateCause) = (last.graph, last.sinks, last.lateCause)
-        status.latePolicy = last.latePolicy
+        status.counters = last.counters
         status.warnings = last.warnings.filter(\.isPermanent)
         status.restoredCheckpoint = last.checkpoint ?? last.restoredCheckpoint
         status.checkpointAge = last.checkpointAt.map { max(0, now - $0) }

@@ -29,8 +29,8 @@ package struct StreamStatus: Hashable, Sendable {
     /// A description of the sources of the late records and of the possible remedies.
     package var lateCause: String?
 
-    /// 1 if all late records were dropped under a policy that the program has chosen.
-    package var latePolicy: Int64?
+    /// The sums of `increment-counter` across all restarts.
+    package var counters: [String: Int64] = [:]
 
     /// The reason why the last checkpoint was abandoned, if none has completed since.
     package var checkpointProblem: String?
@@ -215,7 +215,6 @@ package struct StreamStatus: Hashable, Sendable {
             ("silent-count", \.silentCount), ("split-silence", \.splitSilence),
             ("waiting-keys", \.waitingKeys), ("closing-time", \.closingTime),
             ("source-pressure", \.sourcePressure), ("window-pressure", \.windowPressure),
-            ("late-policy", \.latePolicy),
             ("late-records", \.lateRecords), ("rejected-records", \.rejectedRecords), ("checkpoint", \.checkpoint),
             ("checkpoint-age", \.checkpointAge), ("checkpoint-milliseconds", \.checkpointMilliseconds),
             ("checkpoint-bytes", \.checkpointBytes), ("checkpoint-interval", \.checkpointInterval),
@@ -251,6 +250,7 @@ package struct StreamStatus: Hashable, Sendable {
         }
         lines += self.warnings.map { "health \(Self.line($0.line))" }
         lines += self.graph.map { "vertex \(Self.line($0.text))" }
+        lines += self.counters.sorted { $0.key < $1.key }.map { "counter \($0.value) \(Self.line($0.key))" }
         lines += self.sinks.map { "sink \(Self.line($0.text))" }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -279,6 +279,9 @@ package struct StreamStatus: Hashable, Sendable {
             case "health": if let warning = HealthWarning(parsing: value) { self.warnings.append(warning) }
             case "vertex":
                 if let vertex = StreamVertex(parsing: value, at: self.graph.count) { self.graph.append(vertex) }
+            case "counter":
+                let words = value.unicodeScalars.split(separator: " ", maxSplits: 1).map { String($0) }
+                if words.count == 2 { self.counters[words[1]] = Int64(words[0]) }
             case "sink":
                 if let sink = SinkVertex(parsing: value, vertexCount: self.graph.count) { self.sinks.append(sink) }
             default:

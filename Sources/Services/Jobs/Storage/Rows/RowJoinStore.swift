@@ -65,16 +65,7 @@ package final class RowJoinStore: JoinStore {
         self.cursor = RowCursor(self.rows)
     }
 
-    package var metrics: StoreMetrics {
-        var spills = StateSpills()
-        (spills.tables, spills.bytes) = self.rows.writes
-        return StoreMetrics(
-            keyCount: self.rows.keyCount,
-            memoryBytes: self.rows.memoryBytes,
-            diskBytes: self.rows.diskBytes,
-            spills: spills
-        )
-    }
+    package var metrics: StoreMetrics { StoreMetrics(self.rows) }
 
     // MARK: Keys
 
@@ -298,7 +289,7 @@ extension RowStateError {
 }
 
 extension SpillError {
-    fileprivate init(_ error: RowStateError) {
+    init(_ error: RowStateError) {
         self.init({ if case .damaged = error { .corrupt } else { .failed } }(), error.description)
     }
 }

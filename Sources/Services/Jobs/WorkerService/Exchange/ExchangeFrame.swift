@@ -39,12 +39,14 @@ struct ExchangeFrame: Hashable {
         case barrier
         /// An ``EncodedBatch``, whose row count is stored in the time field.
         case external
+        /// A ``StreamNotice``. The merged count is 0 for a resumption, and otherwise the frontier's rank plus 1.
+        case notice
 
         /// Whether the frame header is followed by row data.
         var hasRows: Bool {
             switch self {
             case .batch, .slice, .timed, .external: true
-            case .join, .window, .taken, .end, .watermark, .idle, .tick, .barrier: false
+            case .join, .window, .taken, .end, .watermark, .idle, .tick, .notice, .barrier: false
             }
         }
     }

@@ -74,7 +74,7 @@ final class ExchangeOutput: ConnectionEnd {
             guard route.take(byteCount: frame.payloadBytes) else {
                 throw .windowExceeded(byteCount: frame.payloadBytes)
             }
-        case .join, .batch, .end, .slice, .timed, .external, .watermark, .idle, .tick, .barrier:
+        case .join, .batch, .end, .slice, .timed, .external, .watermark, .idle, .tick, .notice, .barrier:
             throw .unexpected(frame.kind)
         }
     }

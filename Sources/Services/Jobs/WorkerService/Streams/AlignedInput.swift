@@ -21,6 +21,9 @@ struct AlignedInput {
         case time(Int64)
         /// The processing time up to which all channels have sent their data.
         case clock(Int64)
+        /// The frontier of all channels, or the resumption of one.
+        case notice(StreamNotice)
+
         /// A control element without data, which is a barrier, the end of a channel, or a tick that arrives before all
         /// channels have reported a processing time.
         case mark
@@ -42,6 +45,9 @@ struct AlignedInput {
     private let alignsTicks: Bool
     private var nextChannel = 0
     private var gate: ChannelGate?
+    private(set) var notices: ChannelNotices
+    private let hasFrontiers: Bool
+    private var isFrontierPending = false
 
     /// The highest watermark of any channel other than the final one, if the stage has not received it yet.
     private var highest: Int64?
@@ -67,9 +73,12 @@ struct AlignedInput {
         ports: PortClock? = nil,
         followsStage: Bool = false,
         alignsTicks: Bool = false,
-        isSequenced: Bool = false
+        isSequenced: Bool = false,
+        hasFrontiers: Bool = false
     ) {
+        self.hasFrontiers = hasFrontiers
         self.gate = isSequenced ? ChannelGate(channelCount: inbox.channelCount) : nil
+        self.notices = ChannelNotices(channelCount: inbox.channelCount)
         self.alignsTicks = alignsTicks
         self.ports = ports
         self.inbox = inbox
@@ -94,6 +103,7 @@ struct AlignedInput {
 
     /// Returns the next element, polling the channels in turn, or nil if none is available.
     mutating func next() -> Arrival? {
+        if exchange(&self.isFrontierPending, with: false) { return .notice(.frontier(self.notices.frontier)) }
         if exchange(&self.isEndPending, with: false) { return self.pass(WatermarkTracker.end) }
         // Waiting for a tick and for a barrier at the same time could block all channels.
         let lastTick = self.alignsTicks && self.checkpoint == nil ? self.leastTick ?? .max : .max
@@ -117,7 +127,12 @@ struct AlignedInput {
 
     private mutating func take(_ element: StreamElement, from channel: Int) -> Arrival {
         if element.hasRecords { self.port = self.ports?.port(of: channel) ?? 0 }
+        let hasAdvanced: Bool = self.notices.take(element, from: channel)
+        self.isFrontierPending = hasAdvanced && self.hasFrontiers
         switch element {
+        case .notice(.frontier):
+            if exchange(&self.isFrontierPending, with: false) { return .notice(.frontier(self.notices.frontier)) }
+        case .notice(.resumed): return .notice(.resumed)
         case .slice(let start, let batch, let merged):
             self.meter.add(records: batch.rowCount, bytes: Int64(batch.count))
             return .slice(start, batch, merged: merged)
@@ -132,7 +147,9 @@ struct AlignedInput {
             return .external(batch, port: self.port)
         case .watermark(let watermark):
             if watermark != WatermarkTracker.end { self.highest = max(self.highest ?? watermark, watermark) }
-            return self.pass(self.ports?.advance(channel, to: watermark) ?? self.clock.advance(channel, to: watermark))
+            let combined = self.ports?.advance(channel, to: watermark) ?? self.clock.advance(channel, to: watermark)
+            self.notices.advance(channel, to: watermark, combined: combined)
+            return self.pass(combined)
         case .idle: return self.pass(self.ports?.setIdle(channel) ?? self.clock.setIdle(channel))
         case .tick(let now):
             self.ticks[channel] = now

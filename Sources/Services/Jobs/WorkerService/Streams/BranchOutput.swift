@@ -28,6 +28,7 @@ final class BranchOutput: KeyedOutput {
 
     func pass(clock now: Int64) { for output in self.outputs { output.pass(clock: now) } }
 
+    func pass(_ notice: StreamNotice) { for output in self.outputs { output.pass(notice) } }
     func flush() -> Bool { self.outputs.count { $0.flush() } > 0 }
 
     func fence() { for output in self.outputs { output.fence() } }

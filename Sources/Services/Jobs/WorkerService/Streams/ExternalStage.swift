@@ -128,7 +128,7 @@ struct ExternalStage: StageOperator {
             try self.operation.tick()
             self.operation.passClock()
         case .slice, .tables: preconditionFailure("an external stage receives no slices")
-        case .mark: return
+        case .notice, .mark: return
         }
         (self.isBusy, self.needsFlush) = (true, true)
     }
@@ -165,6 +165,7 @@ struct ExternalStage: StageOperator {
         return true
     }
 
+    func earliestOutput() throws(EngineError) -> Int64 { try self.operation.earliestOutput() }
     func tidy() -> Bool { false }
 
     func shrink() throws(EngineError) { try self.operation.shrink() }
@@ -206,6 +207,7 @@ final class ExternalOutput: KeyedOutput {
     func step() -> Bool { false }
     func pass(_ watermark: Int64, isIdle: Bool) { self.channel.pass(watermark, isIdle: isIdle) }
     func pass(clock now: Int64) { self.channel.broadcast(.tick(now)) }
+    func pass(_ notice: StreamNotice) { if notice == .resumed { self.channel.broadcast(.notice(notice)) } }
     func fence() { self.channel.broadcast(RoutedElement.fence.element) }
     func barrier(_ checkpoint: Int64) { self.channel.broadcast(.barrier(checkpoint)) }
     func end() { self.channel.broadcast(.end) }

@@ -19,6 +19,9 @@ protocol KeyedOutput: AnyObject {
     /// Forwards the processing time, which windows need for early firing.
     func pass(clock now: Int64)
 
+    /// Forwards a notice after all records emitted so far.
+    func pass(_ notice: StreamNotice)
+
     /// Makes the buffered records ready, because no input is waiting, and returns whether there were any.
     func flush() -> Bool
 
@@ -65,10 +68,25 @@ final class StageOutput: KeyedOutput {
     private let isPort: Bool
     private var isFlushed: Bool = true
 
-    init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels, isPort: Bool) {
+    /// The last frontier that was sent, or nil if the next stage needs none.
+    private var frontier: MergePosition?
+
+    init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels, isPort: Bool, sendsPositions: Bool = false) {
         self.isPort = isPort
         self.stage = stage
         self.channels = channels
+        guard sendsPositions else { return }
+        self.frontier = .first
+        self.channels.add([.firstFrontier])
+    }
+
+    func pass(_ notice: StreamNotice) {
+        if case .frontier(let position) = notice {
+            guard let sent = self.frontier, position > sent else { return }
+            self.frontier = position
+        }
+        self.stage.pass(notice)
+        self.channels.add(self.stage.takeReady())
     }
 
     func begin(_ records: EmittedRecords) {
@@ -141,6 +159,7 @@ final class SinkOutput: KeyedOutput {
     func step() -> Bool { false }
     func pass(_ watermark: Int64, isIdle: Bool) {}
     func pass(clock now: Int64) {}
+    func pass(_ notice: StreamNotice) {}
     func fence() {}
     func barrier(_ checkpoint: Int64) {}
     func end() {}

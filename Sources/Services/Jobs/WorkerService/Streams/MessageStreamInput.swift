@@ -20,6 +20,10 @@ final class MessageStreamInput: StreamInput {
         /// The last name that a file reader gave the split, without and with the name of its source.
         var checkpointName = (local: "", whole: "")
         var isForgotten = false
+
+        /// Whether the split has unread records from before the run, and the position at which they end.
+        var isStored = false
+        var storedEnd: Int64?
     }
 
     private let reader: any StreamReader
@@ -69,6 +73,16 @@ final class MessageStreamInput: StreamInput {
     private var lastScanAt: Int64?
     private static let splitsPerMillisecond: (reading: Int, read: Int) = (100, 25)
 
+    /// The rank of all splits, and the number of leading ones whose stored records have been read.
+    private var rank: UInt32 = 0
+    private var mergedCount = 0
+
+    /// The monotonic time of the first frontier, after which new splits are live.
+    private var mergesSince: Int64?
+
+    /// How long other records wait for a split whose end is unknown.
+    private static let unknownEndMilliseconds: Int64 = 10_000
+
     /// The maximum number of messages per poll.
     private static let blockCapacity = 4_096
 
@@ -100,7 +114,9 @@ final class MessageStreamInput: StreamInput {
         for item in assigned {
             let message = MessageOrigin(split: item.localName)
             let place = self.fileReader?.place(of: self.splits.count)
-            let origin = SplitOrigin(sourceName: item.sourceName, message: message, place: place)
+            var origin = SplitOrigin(sourceName: item.sourceName, message: message, place: place)
+            self.rank = MergePosition.rank(ofSplit: 0, part: item.part)
+            origin.rank = self.rank
             let title = self.title(item.localName)
             let name = item.sourceName.isEmpty ? title : "\(item.sourceName):\(title)"
             if let number = self.vacantNumbers.popLast() {
@@ -119,7 +135,8 @@ final class MessageStreamInput: StreamInput {
                     localName: item.localName,
                     position: item.position,
                     recordTime: item.recordTime,
-                    gap: item.gap
+                    gap: item.gap,
+                    isStored: self.mergesSince == nil && self.transactionalReader == nil
                 )
             )
             self.idleness.addSplit()
@@ -147,7 +164,7 @@ final class MessageStreamInput: StreamInput {
         let kept = Set(self.splits.indices).subtracting(removed).sorted()
         (self.splits, self.numbers, self.target) = (kept.map { self.splits[$0] }, kept.map { self.numbers[$0] }, nil)
         self.idleness.keepSplits(kept)
-        self.forgottenCount -= removed.count
+        (self.forgottenCount, self.mergedCount) = (self.forgottenCount - removed.count, 0)
         self.removedCount += removed.count
     }
 
@@ -178,6 +195,28 @@ final class MessageStreamInput: StreamInput {
             unreadTime: now < self.settlesAt && !isFinal ? .min : self.leastTime(of: self.laggingSplits, clock) ?? .max,
             age: self.laggingSplits.count < self.splits.count ? max(now - self.confirmedAt, 0) : 0
         )
+    }
+
+    func storedFrontier(_ clock: WatermarkTracker) -> MergePosition {
+        let now: Int64 = SystemMonotonicClock().milliseconds
+        let waits: Bool = now - (self.mergesSince ?? now) < Self.unknownEndMilliseconds
+        self.mergesSince = self.mergesSince ?? now
+        var least: MergePosition = .last
+        for index in self.splits.indices.dropFirst(self.mergedCount) where least.time > .min && !self.reader.hasEnded {
+            if self.splits[index].isStored {
+                let known: [Int64] = [self.reader.endPosition(of: index), self.splits[index].storedEnd].compactMap(
+                    \.self
+                )
+                self.splits[index].storedEnd = known.min()
+                self.splits[index].isStored = known.min().map { self.splits[index].position < $0 } ?? waits
+            }
+            if self.splits[index].isStored {
+                least = min(least, MergePosition(time: clock.latest(of: self.numbers[index]), rank: self.rank))
+            } else if index == self.mergedCount {
+                self.mergedCount += 1
+            }
+        }
+        return least
     }
 
     /// Whether another system confirms the ends of the splits, which are otherwise as recent as the last poll.

@@ -1,4 +1,5 @@
 internal import Engine
+internal import JobPlan
 package import JobsCore
 internal import Locks
 internal import WireFormat
@@ -68,16 +69,33 @@ package final class RecordLedger: Sendable {
             writer.write(change.value.checkpoint)
             change.value.atBarrier.write(to: &writer)
         }
+        // The previous release has no counters, and reads nothing after the entries.
+        if changes.contains(where: { !$0.value.current.counters.isEmpty }) {
+            for counts in changes.flatMap({ [$0.value.current, $0.value.atBarrier] }) {
+                writer.write(counts.counters.sums.sorted { $0.key < $1.key }) { counter, writer in
+                    writer.write(counter.key)
+                    writer.write(Int64(clamping: counter.value))
+                }
+            }
+        }
         return writer.bytes
     }
 
     /// Applies the changes of another process.
     func merge(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(bytes)
-        let changes = try reader.readArray { reader throws(MessageError) in
+        var changes = try reader.readArray { reader throws(MessageError) in
             let key = Key(subtask: try StreamSubtaskID(from: &reader), source: try reader.readCount())
             let (current, checkpoint) = (try SubtaskCounts(from: &reader), try reader.read(Int64.self))
             return (key, Entry(current: current, checkpoint: checkpoint, atBarrier: try SubtaskCounts(from: &reader)))
+        }
+        for index in changes.indices where reader.position < bytes.count {
+            for path in [\Entry.current, \Entry.atBarrier] {
+                let sums = try reader.readArray { reader throws(MessageError) in
+                    (try reader.readText(), try reader.read(Int64.self))
+                }
+                for (name, sum) in sums { changes[index].1[keyPath: path].counters.add(Int128(sum), to: name) }
+            }
         }
         self.state.withLock { $0.entries.merge(changes) { $1 } }
     }

@@ -160,7 +160,7 @@ struct RestoringKeys {
     /// Restores one chunk, or returns false if none is left.
     mutating func move(into stage: inout KeyedStage) throws(EngineError) -> Bool {
         if let next = try self.chunks.next() {
-            try stage.restore(next.chunk)
+            try stage.restore(next.chunk, of: next.piece)
             return true
         }
         try stage.finishRestoring(keeping: self.chunks.pieces.map { StatePiece($0) })

@@ -12,6 +12,7 @@ final class SourceFeed {
     let stage: any SourceStage
     let input: any StreamInput
     var channels: OutgoingChannels
+    var notes: FunctionNotes?
 
     /// Whether no more splits will be added.
     var isComplete = false
@@ -31,6 +32,9 @@ final class SourceFeed {
     /// Whether watermarks depend only on the input, and fences keep the records in step with them (``ChannelGate``).
     var isSequenced = false
     private var fenced = WatermarkTracker.none
+
+    /// The last frontier that was sent, or nil if the next stage does not merge its input.
+    private var frontier: MergePosition?
 
     /// The unfinished inputs that hold back the watermark, because their records may be in any order.
     var backfills: [FileStreamInput] = []
@@ -135,6 +139,20 @@ final class SourceFeed {
         self.stage.clock.ceiling = self.join?.lag.ceiling(newest: newest, now: age) ?? .max
     }
 
+    func startMerging() {
+        self.frontier = .first
+        self.channels.add([.firstFrontier])
+    }
+
+    /// Reports how far the stored input has been read, after the records that precede it.
+    private func passFrontier() {
+        guard let sent = self.frontier, sent != .last, case let next = self.input.storedFrontier(self.stage.clock),
+            next > sent
+        else { return }
+        self.frontier = next
+        self.stage.pass(.frontier(next))
+    }
+
     /// Adds the splits that belong to this source.
     func add(_ splits: [AssignedSplit]) throws(EngineError) {
         try self.input.add(splits.filter { self.parts.contains($0.part) }, to: self.stage)
@@ -174,6 +192,7 @@ final class SourceFeed {
     func advance() throws(EngineError) {
         guard !self.input.isAdding else { return }
         self.collect()
+        self.passFrontier()
         self.limitToSlowerSide()
         self.stage.clock.expectsSplit =
             self.age < self.idleAfter && self.input.expectsSplit || self.input.awaitsPartition
@@ -203,7 +222,9 @@ final class SourceFeed {
     /// Queues the stage's output, after a fence if the effect of that output depends on the watermark.
     func collect() {
         if self.isSequenced {
-            let watermark = self.hasTimers ? self.stage.clock.current : self.stage.clock.violated
+            // A record that waits to be merged is processed at a later watermark than that at which it arrives.
+            let isObserved: Bool = self.hasTimers || self.frontier != nil
+            let watermark = isObserved ? self.stage.clock.current : self.stage.clock.violated
             if watermark > self.fenced, watermark != WatermarkTracker.end {
                 self.fenced = watermark
                 self.channels.add([.fence])

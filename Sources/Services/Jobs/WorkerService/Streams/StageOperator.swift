@@ -49,6 +49,11 @@ protocol StageOperator: ~Copyable {
     /// `settle` must already have been called for the previous checkpoint.
     mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot
 
+    /// Returns the earliest event time of a record that the stage may still emit without further input.
+    ///
+    /// Exactly-once output that is much newer must wait for it. The result is the maximum value if there is none.
+    mutating func earliestOutput() throws(EngineError) -> Int64
+
     /// Releases the snapshot of a checkpoint, which is no longer being read.
     mutating func settle(_ checkpoint: Int64, isStored: Bool)
 
@@ -58,6 +63,7 @@ protocol StageOperator: ~Copyable {
 
 extension StageOperator where Self: ~Copyable {
     func startFlush(before checkpoint: Int64?) -> Bool { false }
+    func earliestOutput() -> Int64 { .max }
 }
 
 extension WindowStage: StageOperator {
@@ -77,7 +83,7 @@ extension WindowStage: StageOperator {
         case .time(let watermark): self.advance(to: watermark)
         case .clock(let now): self.pass(clock: now)
         case .external: preconditionFailure("an external edge leads to an external stage")
-        case .mark: break
+        case .notice, .mark: break
         }
     }
 
@@ -116,6 +122,7 @@ struct KeyedOperator: StageOperator, ~Copyable {
     /// `isIdle` records whether all channels were idle when it arrived.
     private var isTimePending = false
     private var isIdle = false
+    private var isFrontierPending = false
 
     private let nonFinal: NonFinalCheckpoint
     private var lastCheckpoint: Int64 = .min
@@ -159,9 +166,12 @@ struct KeyedOperator: StageOperator, ~Copyable {
             self.stage.advance(to: watermark)
             self.isTimePending = true
             self.isIdle = isIdle
+        case .notice(.frontier(let frontier)):
+            self.stage.advance(to: frontier)
+            self.isFrontierPending = true
         case .clock(let now): self.output.pass(clock: now)
         case .slice, .tables, .external: preconditionFailure("a keyed stage receives only individual records")
-        case .mark: break
+        case .notice(.resumed), .mark: break
         }
     }
 
@@ -170,6 +180,8 @@ struct KeyedOperator: StageOperator, ~Copyable {
             try self.stepRecords()
         } else if try self.stage.step() {
             try self.takeEmitted()
+        } else if exchange(&self.isFrontierPending, with: false) {
+            self.output.pass(.frontier(self.stage.outputFrontier))
         } else if self.isTimePending {
             self.isTimePending = false
             self.output.pass(self.stage.currentWatermark, isIdle: self.isIdle)
@@ -202,6 +214,7 @@ struct KeyedOperator: StageOperator, ~Copyable {
         return true
     }
 
+    mutating func earliestOutput() throws(EngineError) -> Int64 { try self.stage.earliestOutput() }
     mutating func shrink() throws(EngineError) { try self.stage.shrink() }
 
     /// Advances to the next boundary between records, and returns true once it has been reached.

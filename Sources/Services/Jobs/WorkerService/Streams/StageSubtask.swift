@@ -1,4 +1,5 @@
 internal import Engine
+internal import JobsCore
 internal import Locks
 internal import MemoryShare
 internal import Platform
@@ -26,6 +27,8 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     private let counters: StreamCounters
     private let unaligned: UnalignedBarrier
     private var progress: StageProgress
+    private var lateGuard: LateGuard
+    private let notes: FunctionNotes?
 
     /// The last checkpoint that was taken.
     ///
@@ -56,6 +59,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         inbox: StreamInbox,
         ports: PortClock? = nil,
         followsStage: Bool = false,
+        hasFrontiers: Bool = false,
+        lateGuard: LateGuard = LateGuard(),
+        notes: FunctionNotes? = nil,
         outcomes: Mailbox<CheckpointOutcome>,
         outlets: SinkWriters,
         lastNumber: Int64,
@@ -71,8 +77,10 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
             ports: ports,
             followsStage: followsStage,
             alignsTicks: wiring.alignsTicks,
-            isSequenced: wiring.isSequenced
+            isSequenced: wiring.isSequenced,
+            hasFrontiers: hasFrontiers
         )
+        (self.lateGuard, self.notes) = (lateGuard, notes)
         self.outcomes = outcomes
         self.outlets = outlets
         self.lastNumber = lastNumber
@@ -92,6 +100,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
             self.next?.push(throughBarrier: unaligned)
             guard isWritten, self.next?.send() ?? true else { return .waiting }
             if try self.stage.step() { return self.progressed() }
+            try self.lateGuard.check(isCatchingUp: self.input.notices.isCatchingUp) { self.stage.metrics.late }
             if let checkpoint = self.input.checkpoint, self.input.isAligned { return try self.take(checkpoint) }
             return self.input.hasEnded ? try self.end() : try self.receive()
         } catch {
@@ -119,6 +128,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
                 self.publish()
                 self.progress.port = self.input.port
             }
+            if case .notice(.resumed) = arrival { self.next?.pass(.resumed) }
             try self.stage.take(arrival, isIdle: self.input.isIdle)
             return self.progressed()
         }
@@ -175,8 +185,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         self.input.release(checkpoint)
         self.publish()
         self.counters.ledger.freeze(RecordLedger.Key(subtask: self.id), checkpoint: checkpoint, merged: merged)
+        let frontier = InputFrontier(earliestOutput: try self.stage.earliestOutput())
         self.report.snapshot(
-            SubtaskSnapshot(content: .state(state), outputs: outputs, inFlight: inFlight),
+            SubtaskSnapshot(content: .state(state), outputs: outputs, inFlight: inFlight, frontier: frontier),
             of: self.id,
             checkpoint: checkpoint
         )
@@ -226,7 +237,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     private func publish() {
         self.unpublishedSteps = 0
         self.progress.notify(self.counters, self.stage.metrics)
-        self.counters.ledger.set(self.progress.counts, of: RecordLedger.Key(subtask: self.id))
+        var counts: SubtaskCounts = self.progress.counts
+        if let notes = self.notes { counts.counters = notes.counters }
+        self.counters.ledger.set(counts, of: RecordLedger.Key(subtask: self.id))
     }
 
     func cancel() { self.outlets.close() }

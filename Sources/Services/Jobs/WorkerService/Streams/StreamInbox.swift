@@ -188,7 +188,7 @@ struct ChannelElements {
             element = .watermark(min(time, self.watermark))
         // After a restore, the channel's sender reports idleness again.
         case .idle: return
-        case .slice, .tables, .timed, .external, .tick, .barrier, .end: break
+        case .slice, .tables, .timed, .external, .tick, .notice, .barrier, .end: break
         }
         self.chunks += ChannelSnapshot.chunks(of: element, channel: channel)
         self.mergedCount += element.mergedCount
@@ -205,7 +205,7 @@ extension StreamElement {
     fileprivate func ends(_ checkpoint: Int64) -> Bool {
         switch self {
         case .barrier(checkpoint), .end: true
-        case .barrier, .watermark, .slice, .tables, .timed, .external, .idle, .tick: false
+        case .barrier, .watermark, .slice, .tables, .timed, .external, .idle, .tick, .notice: false
         }
     }
 }

@@ -422,7 +422,9 @@ final class StreamSourceSubtask: StreamSubtask {
     private func publishCounts(checkpoint: Int64? = nil) {
         for (index, feed) in self.feeds.enumerated() {
             let key = RecordLedger.Key(subtask: self.id, source: index)
-            self.counters.ledger.set(self.sources[index].update(from: feed.stage), of: key)
+            var counts: SubtaskCounts = self.sources[index].update(from: feed.stage)
+            if let notes = feed.notes { counts.counters = notes.counters }
+            self.counters.ledger.set(counts, of: key)
             if let checkpoint { self.counters.ledger.freeze(key, checkpoint: checkpoint) }
         }
     }

@@ -1,3 +1,4 @@
+internal import Engine
 internal import Synchronization
 
 /// The shared objects and settings that every subtask of a stream uses.
@@ -42,4 +43,10 @@ final class NonFinalCheckpoint: Sendable {
     func set(_ checkpoint: Int64) { self.latest.store(checkpoint, ordering: .releasing) }
 
     var number: Int64 { self.latest.load(ordering: .acquiring) }
+}
+
+/// What the functions of one subtask can access besides their arguments.
+struct SubtaskContext {
+    let tables: [LookupTable]
+    let notes: FunctionNotes?
 }

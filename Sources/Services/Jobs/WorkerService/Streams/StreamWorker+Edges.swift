@@ -64,7 +64,7 @@ extension StreamWorker {
     func makeMapSource(
         _ number: Int,
         _ index: Int,
-        _ tables: [LookupTable],
+        _ around: SubtaskContext,
         _ deadLetters: OutputBlock?,
         _ outlets: inout SinkWriters
     ) throws(ConnectorError) -> any SourceStage {
@@ -74,12 +74,13 @@ extension StreamWorker {
         let direct = self.stream.unchangedJSONEdge(after: number).flatMap(self.sink(of:))
         var stage = self.stream.makeMapStage(
             source: number,
-            tables: tables,
+            tables: around.tables,
             sideForms: forms,
             formatsRecords: direct?.sink.recordForm == .lines,
             deadLetters: deadLetters
         )
         self.prepare(&stage, on: self.stream.graph.outputs(of: .source(number))[0])
+        stage.setNotes(around.notes)
         stage.tap = self.counters.taps[self.stream.graph.sources[number].name]
         for (side, block) in stage.sideBlocks.enumerated() {
             let content = self.stream.content(ofSide: side)
@@ -116,6 +117,7 @@ extension StreamWorker {
             channels: self.outgoingChannels(of: self.stream.graph.outputs(of: .source(number))[0], from: index)
         )
         (feed.hasTimers, feed.isSequenced) = (self.stream.graph.hasTimers, self.isSequenced)
+        if self.stream.sendsPositions(on: self.stream.graph.outputs(of: .source(number))[0]) { feed.startMerging() }
         let files = inputs.compactMap { $0 as? FileStreamInput }
         if feed.isSequenced {
             for input in files { input.scannedCount = self.stream.order(of: number) == .assumed ? .max : 1 }
@@ -222,21 +224,31 @@ extension StreamWorker {
     func makeOutput(
         of stage: Int,
         _ index: Int,
-        _ tables: [LookupTable],
+        _ around: SubtaskContext,
         _ deadLetters: OutputBlock?,
         _ outlets: inout SinkWriters
     ) throws(ConnectorError) -> any KeyedOutput {
         var outputs: [any KeyedOutput] = []
         for edge in self.stream.graph.outputs(of: .stage(stage)) where !self.stream.graph.edges[edge].isExternal {
             if let form = self.sink(of: edge)?.sink.recordForm {
-                let sink = self.stream.makeSinkStage(edge: edge, form: form, tables: tables, deadLetters: deadLetters)
+                var sink = self.stream.makeSinkStage(
+                    edge: edge,
+                    form: form,
+                    tables: around.tables,
+                    deadLetters: deadLetters
+                )
+                sink.setNotes(around.notes)
                 try self.addWriter(of: edge, index, sink.output, to: &outlets)
                 outputs.append(SinkOutput(sink))
             } else {
-                var map = self.stream.makeMapStage(edge: edge, tables: tables, deadLetters: deadLetters)
+                var map = self.stream.makeMapStage(edge: edge, tables: around.tables, deadLetters: deadLetters)
+                map.setNotes(around.notes)
                 self.prepare(&map, on: edge)
                 let channels = self.outgoingChannels(of: edge, from: index)
-                outputs.append(StageOutput(map, channels, isPort: self.stream.isDataflow))
+                let sendsPositions: Bool = self.stream.sendsPositions(on: edge)
+                outputs.append(
+                    StageOutput(map, channels, isPort: self.stream.isDataflow, sendsPositions: sendsPositions)
+                )
             }
         }
         return outputs.count == 1 ? outputs[0] : BranchOutput(outputs)

@@ -19,17 +19,18 @@ extension StreamWorker {
         let graph = self.stream.graph
         guard graph.sources[number].isExternal else { return nil }
         let channel = ExternalChannel(sentWatermark: self.sentWatermark(on: graph.outputs(of: .source(number))[0]))
-        let tap: RecordTap = self.counters.taps[graph.sources[number].name]
+        let (tap, settings) = (self.counters.taps[graph.sources[number].name], graph.sources[number].settings)
         return ExternalSourceStage(
             try self.external.makeSource(number, subtask: index, channel: channel, tap: tap),
             channel: channel,
             order: self.stream.order(of: number),
-            onError: graph.sources[number].settings.onError,
+            onError: settings.onError,
+            reportsResumption: !settings.hasIdleAfter && !settings.advancesWhenIdle && !ReleasedStreams.areRequired,
             deadLetters: deadLetters
         )
     }
 
-    func makeExternal(_ number: Int, _ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
+    func makeExternal(_ number: Int, _ index: Int, _ around: SubtaskContext) throws(EngineError) -> any StreamSubtask {
         let edges = self.stream.graph.outputs(of: .stage(number))
         var outlets = self.makeWriters(index)
         var outputs = ExternalOutputs()
@@ -50,7 +51,7 @@ extension StreamWorker {
                 }
             }
             if edges.contains(where: { !self.stream.graph.edges[$0].isExternal }) {
-                functions = try self.makeOutput(of: number, index, tables, outputs.deadLetters, &outlets)
+                functions = try self.makeOutput(of: number, index, around, outputs.deadLetters, &outlets)
                 outputs.records = EmittedRecords()
             }
         } catch {
@@ -65,6 +66,6 @@ extension StreamWorker {
         if let state = self.begin.state, let id = self.stream.operatorID(of: number) {
             try stage.restore(id, from: state, subtask: index, parallelism: self.stream.parallelism)
         }
-        return self.makeSubtask(number, index, stage, outlets)
+        return self.makeSubtask(number, index, stage, outlets, around)
     }
 }

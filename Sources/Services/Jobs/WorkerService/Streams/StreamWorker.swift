@@ -1,81 +1,12 @@
-package import ConnectorKit
+internal import ConnectorKit
 package import Engine
 package import Environment
 internal import JobPlan
 package import JobsCore
+internal import Locks
 internal import Pieces
 internal import Platform
 internal import Storage
-
-/// The sources, sinks and storage that a stream uses.
-package struct StreamEndpoints: Sendable {
-    package var sources: StreamSources
-    package private(set) var sink: any StreamSink
-    package private(set) var alerts: any StreamSink
-    package private(set) var late: (any StreamSink)?
-    package private(set) var deadLetters: (any StreamSink)?
-
-    /// The side outputs, in the order in which the program defines them.
-    package private(set) var sides: [Side]
-
-    /// The sources of the stream's lookup tables, indexed by table number.
-    package var tables: [TableSource]
-
-    /// The store for windows that do not fit in memory, or nil to keep them in memory.
-    package let spill: (any SpillStore)?
-
-    /// The store for per-key states, timers and windows that do not fit in memory, or nil to keep them in memory.
-    package let cold: (any ColdTier)?
-
-    /// The gate that holds back output until all input has been read, or nil if output is not delayed.
-    package var hold: OutputHold?
-
-    package struct Side: Sendable {
-        package let name: String
-        package let sink: any StreamSink
-
-        package init(name: String, sink: any StreamSink) {
-            self.name = name
-            self.sink = sink
-        }
-    }
-
-    package init(
-        sources: StreamSources,
-        sink: any StreamSink,
-        alerts: any StreamSink,
-        late: (any StreamSink)?,
-        deadLetters: (any StreamSink)?,
-        sides: [Side] = [],
-        tables: [TableSource] = [],
-        spill: (any SpillStore)? = nil,
-        cold: (any ColdTier)? = nil
-    ) {
-        self.sources = sources
-        self.sink = sink
-        self.alerts = alerts
-        self.late = late
-        self.deadLetters = deadLetters
-        self.sides = sides
-        self.tables = tables
-        self.spill = spill
-        self.cold = cold
-    }
-
-    /// Returns a copy in which `wrap` has replaced each sink, in the order of ``sinks``.
-    package func mappingSinks(
-        _ wrap: (any StreamSink, WrittenOutput.Sink) throws(ConnectorError) -> any StreamSink
-    ) throws(ConnectorError) -> Self {
-        var copy = self
-        (copy.sink, copy.alerts) = (try wrap(self.sink, .output), try wrap(self.alerts, .alerts))
-        if let late { copy.late = try wrap(late, .late) }
-        if let deadLetters { copy.deadLetters = try wrap(deadLetters, .deadLetters) }
-        copy.sides = try self.sides.map { side throws(ConnectorError) in
-            Side(name: side.name, sink: try wrap(side.sink, .side(side.name)))
-        }
-        return copy
-    }
-}
 
 /// The initial state of the subtasks of a stream.
 package struct StreamStart: Sendable {
@@ -129,6 +60,9 @@ package final class StreamWorker: StreamExecution {
     private let unaligned = UnalignedBarrier()
     private let nonFinal = NonFinalCheckpoint()
     private let script: (any StreamScript)?
+    private let log: StreamLog?
+    /// The lookup tables, which are told about checkpoints.
+    private let followed = Mutex<[any TableFollower]>([])
 
     /// Creates a worker.
     ///
@@ -144,6 +78,7 @@ package final class StreamWorker: StreamExecution {
         script: (any StreamScript)? = nil
     ) {
         self.script = endpoints.sources.areBounded ? nil : script
+        self.log = stream.hasNotes ? StreamLog(stream: stream.name) : nil
         let isShared = share != nil
         let share = share ?? StreamShare(parallelism: stream.parallelism, processCount: 1, place: 0)
         let threads = SubtaskThreads(count: share.subtasks.count, name: "weir-stream", isPinned: !isShared)
@@ -177,6 +112,7 @@ package final class StreamWorker: StreamExecution {
     package func post(_ message: StreamMessageToSource, to source: Int) {
         if self.script != nil, case .tick = message { return }
         if case .checkpoint(let number, isLast: false) = message { self.nonFinal.set(number) }
+        if case .checkpoint = message { for table in self.followed.withLock({ $0 }) { table.noteCheckpoint() } }
         self.mailboxes[source - self.subtasks.lowerBound].post(message)
     }
 
@@ -196,10 +132,19 @@ package final class StreamWorker: StreamExecution {
     package func cancelAll() { self.threads.cancelAll() }
 
     package func start(_ tables: [LookupTable]) throws(EnvironmentError) {
+        self.followed.withLock { $0 = tables.compactMap(\.follower) }
         try self.threads.start { self.runThread($0, tables) }
     }
 
-    package func join() { self.threads.join() }
+    /// Creates what the functions of one subtask can access.
+    func subtaskContext(_ tables: [LookupTable]) -> SubtaskContext {
+        SubtaskContext(tables: tables, notes: self.log.map(FunctionNotes.init))
+    }
+
+    package func join() {
+        self.threads.join()
+        self.followed.withLock { $0 = [] }
+    }
 
     private func runThread(_ thread: Int, _ tables: [LookupTable]) {
         let number = self.subtasks.lowerBound + thread
@@ -243,9 +188,9 @@ package final class StreamWorker: StreamExecution {
         for stage in (0..<self.stream.stageCount).reversed() {
             try self.restoreChannels(stage, index)
             switch self.stream.graph.stages[stage].kind {
-            case .keyed: subtasks.append(try self.makeKeyed(stage, index, tables))
-            case .window: subtasks.append(try self.makeWindows(stage, index, tables))
-            case .external: subtasks.append(try self.makeExternal(stage, index, tables))
+            case .keyed: subtasks.append(try self.makeKeyed(stage, index, self.subtaskContext(tables)))
+            case .window: subtasks.append(try self.makeWindows(stage, index, self.subtaskContext(tables)))
+            case .external: subtasks.append(try self.makeExternal(stage, index, self.subtaskContext(tables)))
             }
         }
         return subtasks
@@ -277,12 +222,14 @@ package final class StreamWorker: StreamExecution {
         do { try self.addDeadLetters(deadLetters, of: nil, index, to: &outlets) } catch { throw .connector(error) }
         for source in self.stream.graph.sources.indices {
             let external = try self.makeExternalSource(source, index, deadLetters)
+            let around: SubtaskContext = self.subtaskContext(tables)
             do throws(ConnectorError) {
                 let stage =
                     if let external { external } else {
-                        try self.makeMapSource(source, index, tables, deadLetters, &outlets)
+                        try self.makeMapSource(source, index, around, deadLetters, &outlets)
                     }
                 feeds.append(try self.makeFeed(source, index, stage, readers))
+                feeds[source].notes = around.notes
             } catch {
                 throw .connector(error)
             }
@@ -300,14 +247,15 @@ package final class StreamWorker: StreamExecution {
     private func makeKeyed(
         _ number: Int,
         _ index: Int,
-        _ tables: [LookupTable]
+        _ around: SubtaskContext
     ) throws(EngineError) -> any StreamSubtask {
         var stage = self.stream.makeKeyedStage(
             number,
             subtask: index,
             form: self.form(after: number),
-            tables: tables,
-            cold: self.endpoints.cold
+            tables: around.tables,
+            cold: self.endpoints.cold,
+            stores: self.blockStores(index)
         ) {
             RowJoinStore(
                 subtask: index,
@@ -319,32 +267,38 @@ package final class StreamWorker: StreamExecution {
         } clock: {
             SystemWallClock().millisecondsSince1970
         }
+        stage.setNotes(around.notes)
         let restoring = try self.restore(&stage, number, index)
         var outlets = self.makeWriters(index)
         let output: any KeyedOutput
         do {
             if self.stream.alerts(in: number) { try self.addAlerts(stage.alerts, of: number, index, to: &outlets) }
             try self.addDeadLetters(stage.deadLetters, of: number, index, to: &outlets)
-            output = try self.makeOutput(of: number, index, tables, stage.deadLetters, &outlets)
+            if self.stream.graph.stages[number].writesLateRecords {
+                try self.addLate(stage.late, of: number, index, to: &outlets)
+            }
+            output = try self.makeOutput(of: number, index, around, stage.deadLetters, &outlets)
         } catch {
             throw .connector(error)
         }
         let operation = KeyedOperator(stage, restoring, output, self.nonFinal, tap: self.tap(of: number))
-        return self.makeSubtask(number, index, operation, outlets)
+        return self.makeSubtask(number, index, operation, outlets, around)
     }
 
     private func makeWindows(
         _ number: Int,
         _ index: Int,
-        _ tables: [LookupTable]
+        _ around: SubtaskContext
     ) throws(EngineError) -> any StreamSubtask {
         var stage = self.stream.makeWindowStage(
             number,
             subtask: index,
             form: self.form(after: number),
             spill: self.endpoints.spill,
-            cold: self.endpoints.cold
+            cold: self.endpoints.cold,
+            corrections: (self.blockStores(index), self.consumers(ofWindow: number))
         )
+        stage.setNotes(around.notes)
         try self.restore(&stage, number, index)
         let window = self.stream.graph.stages[number].window
         var outlets = self.makeWriters(index)
@@ -353,32 +307,28 @@ package final class StreamWorker: StreamExecution {
             if let edge = self.stream.graph.directOutput(of: number) {
                 try self.addWriter(of: edge, index, stage.output, alsoTo: self.tap(of: number), to: &outlets)
             } else {
-                output = try self.makeOutput(of: number, index, tables, stage.deadLetters, &outlets)
+                output = try self.makeOutput(of: number, index, around, stage.deadLetters, &outlets)
             }
             try self.addAlerts(stage.alerts, of: number, index, to: &outlets)
-            if let side = window?.lateSide.map({ self.endpoints.sides[$0] }) {
-                try outlets.add(.side(side.name), to: side.sink, stage.late, number: index)
-            } else if let sink = self.endpoints.late {
-                let earlier = self.stream.graph.stages[..<number].count { $0.window != nil }
-                try outlets.add(.late, to: sink, stage.late, number: earlier * self.stream.parallelism + index)
-            } else {
-                outlets.discard(stage.late, of: .late)
-            }
+            try self.addLate(stage.late, of: number, index, to: &outlets)
             try self.addDeadLetters(stage.deadLetters, of: number, index, to: &outlets)
         } catch {
             throw .connector(error)
         }
-        guard let output, let emitted = stage.emitted else { return self.makeSubtask(number, index, stage, outlets) }
+        guard let output, let emitted = stage.emitted else {
+            return self.makeSubtask(number, index, stage, outlets, around)
+        }
         let holdsTime: Bool = window?.specification == .global
         let forwarding = WindowOperator(stage, emitted, output, holdsTime: holdsTime, tap: self.tap(of: number))
-        return self.makeSubtask(number, index, forwarding, outlets)
+        return self.makeSubtask(number, index, forwarding, outlets, around)
     }
 
     func makeSubtask<Stage: StageOperator & ~Copyable>(
         _ number: Int,
         _ index: Int,
         _ stage: consuming Stage,
-        _ outlets: SinkWriters
+        _ outlets: SinkWriters,
+        _ around: SubtaskContext
     ) -> any StreamSubtask {
         StageSubtask(
             self.id(number, index),
@@ -387,6 +337,9 @@ package final class StreamWorker: StreamExecution {
             inbox: self.channels.inbox(number, index),
             ports: self.makePorts(of: number),
             followsStage: number > 0,
+            hasFrontiers: self.stream.receivesPositions(number),
+            lateGuard: self.lateGuard(of: number),
+            notes: around.notes,
             outcomes: self.outcomes(number, index),
             outlets: outlets,
             lastNumber: self.begin.lastNumber,
@@ -429,12 +382,14 @@ package final class StreamWorker: StreamExecution {
             let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
             try stage.noteStored(id, name: piece.name, keyCount: Int(piece.keyCount))
         }
+        try stage.finishRestoringHistory(keeping: pieces.map { StatePiece($0) })
     }
 
     /// Restores a subtask's in-flight elements from an unaligned checkpoint.
     private func restoreChannels(_ stage: Int, _ index: Int) throws(EngineError) {
         guard let state = self.begin.state else { return }
         let parallelism = self.stream.parallelism
+        let first: [StreamElement] = self.stream.receivesPositions(stage) ? [RoutedElement.firstFrontier.element] : []
         var elements: [[StreamElement]] = Array(repeating: [], count: parallelism)
         let id = self.stream.channelsID(before: stage)
         _ = try state.read(id, subtask: index, parallelism: parallelism) { chunk, _ throws(EngineError) in
@@ -442,7 +397,7 @@ package final class StreamWorker: StreamExecution {
             elements[channel].append(element)
         }
         for channel in elements.indices where !elements[channel].isEmpty {
-            self.channels.inbox(stage, index).restore(elements[channel], channel: channel)
+            self.channels.inbox(stage, index).restore(first + elements[channel], channel: channel)
         }
     }
 

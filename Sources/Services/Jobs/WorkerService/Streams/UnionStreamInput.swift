@@ -114,6 +114,10 @@ final class UnionStreamInput: StreamInput {
         self.inputs.reduce(InputFrontier()) { $0 + $1.frontier(clock, isFinal: isFinal) }
     }
 
+    func storedFrontier(_ clock: WatermarkTracker) -> MergePosition {
+        self.inputs.reduce(.last) { min($0, $1.storedFrontier(clock)) }
+    }
+
     var quietMilliseconds: Int64 { self.inputs.reduce(.max) { min($0, $1.quietMilliseconds) } }
 
     var advances: SplitAdvances { self.inputs.reduce(SplitAdvances()) { $0 + $1.advances } }

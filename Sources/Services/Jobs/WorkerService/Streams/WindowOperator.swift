@@ -46,7 +46,7 @@ struct WindowOperator: StageOperator, ~Copyable {
         switch arrival {
         case .time: (self.isTimePending, self.isIdle) = (true, isIdle)
         case .clock(let now): self.output.pass(clock: now)
-        case .slice, .tables, .timed, .external, .mark: break
+        case .slice, .tables, .timed, .external, .notice, .mark: break
         }
     }
 

@@ -123,6 +123,10 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.rejectedCount += rejected.count
     }
 
+    func earliestOutput() throws(EngineError) -> Int64 {
+        try self.errors.catching { () throws(QueryError) in try self.operation.earliestOutput() }
+    }
+
     func advance(to watermark: Int64) { self.requests.append(.advance(watermark)) }
 
     func tick() { self.requests += [.expire, .flushEdges] }

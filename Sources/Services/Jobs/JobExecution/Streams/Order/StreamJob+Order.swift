@@ -22,8 +22,10 @@ extension StreamJob {
         _ delivery: any StreamDelivery,
         _ watch: DisorderWatch?
     ) -> OutputOrder {
-        // The items of a queue have no keys, so a sort could exchange two results that a stage emitted for one key.
-        let losesKeys = delivery.capabilities.partialCheckpoint != nil && !self.stream.operatorShapes.isEmpty
+        // The rows that a query writes to a queue have no keys, so a sort could exchange two results for one key.
+        let losesKeys =
+            delivery.capabilities.partialCheckpoint != nil && !self.stream.operatorShapes.isEmpty
+            && self.stream.external != nil
         let side = self.side(of: sink)
         // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
         let share = Int(self.stream.tableBytesLimit) / 2 / max(self.endpoints.sides.count, 1)

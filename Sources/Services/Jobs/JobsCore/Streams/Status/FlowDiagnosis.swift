@@ -218,6 +218,7 @@ package struct FlowDiagnosis<Flow: SampledFlow> {
         case .pass, nil: nil
         case .deduplicate: "deduplicate"
         case .process: "process"
+        case .pattern: "pattern"
         case .join: "join"
         }
     }

@@ -8,6 +8,8 @@ package struct SubtaskCounts: Hashable, Sendable {
     /// The number of late records that arrived on each input port of a stage.
     package var lateByPort: [Int64] = []
 
+    package var counters = JobCounters()
+
     /// The first splits of a source that delivered records after they had been idle.
     package var resumedSplits: [String] = []
 
@@ -30,6 +32,7 @@ package struct StreamTotals {
 
         /// The late records of a stage, by the names of the sources from which they can have come.
         var late: [[String]: Int64] = [:]
+        var counters = JobCounters()
         var resumedSplits: Set<String> = []
         var jump: (milliseconds: Int64, text: String) = (0, "")
     }
@@ -50,6 +53,7 @@ package struct StreamTotals {
             let stage = index - graph.sources.count
             guard self.totals.indices.contains(index) else { continue }
             self.totals[index].records.add(counts.records)
+            self.totals[index].counters = JobCounters.sum(of: [self.totals[index].counters, counts.counters])
             self.totals[index].resumedSplits.formUnion(counts.resumedSplits)
             let jump = (counts.jumpMilliseconds, counts.jump)
             if jump > self.totals[index].jump { self.totals[index].jump = jump }
@@ -59,6 +63,11 @@ package struct StreamTotals {
                 self.totals[index].late[names.sorted(), default: 0] &+= count
             }
         }
+    }
+
+    /// The sums of `increment-counter`, limited to 64 bits.
+    package var counters: [String: Int64] {
+        JobCounters.sum(of: self.totals.map(\.counters)).sums.mapValues { Int64(clamping: $0) }
     }
 
     package var vertices: [StreamVertex] {
@@ -104,7 +113,10 @@ package struct StreamTotals {
                 (["resumed", $0], 1)
             }
             let named = entries.map { ($0.0.joined(separator: String(Self.separator)), UInt64(clamping: $0.1)) }
-            return Dictionary(named) { $1 }.filter { $0.value > 0 }
+            let counters = total.counters.sums.map { name, sum in
+                ("counter\(Self.separator)\(name)", UInt64(bitPattern: Int64(clamping: sum)))
+            }
+            return Dictionary(named.filter { $0.1 > 0 } + counters) { $1 }
         }
         return Table(zip(self.identifiers, rows)) { $1 }
     }
@@ -115,28 +127,18 @@ package struct StreamTotals {
         for (name, count) in row {
             let parts = name.split(separator: self.separator).map(String.init)
             if parts.first == "late-from" { total.late[Array(parts.dropFirst())] = Int64(clamping: count) }
+            if parts.first == "counter" {
+                total.counters.add(
+                    Int128(Int64(bitPattern: count)),
+                    to: String(name.unicodeScalars.dropFirst("counter ".count))
+                )
+            }
             if parts.first == "resumed" { total.resumedSplits.formUnion(parts.dropFirst()) }
         }
         return total
     }
 
     // MARK: Late records
-
-    /// Whether there are late records, and the program has chosen the watermark or the policy that dropped them all.
-    package var areLateByChoice: Bool {
-        let names = Set(self.totals.flatMap { $0.late.keys.joined() })
-        let hasPolicy = self.graph.windows.contains { $0.lateSide != nil || $0.allowedLateness > 0 }
-        let standardIdleness = StreamDefinition.Settings().idleAfter
-        return !names.isEmpty
-            && zip(self.graph.sources, self.totals).allSatisfy { source, total in
-                guard names.contains(source.name) else { return true }
-                let settings = source.settings
-                // SQL always declares its watermark, but not the time after which a partition is idle.
-                if source.isExternal { return total.resumedSplits.isEmpty || settings.idleAfter != standardIdleness }
-                return hasPolicy || settings.outOfOrdernessBound != nil || settings.late != nil
-                    || settings.allowedLateness > 0
-            }
-    }
 
     /// Describes the sources of the late records and the possible remedies, or returns nil if no record was late.
     package func lateCause(title: (_ source: String) -> String) -> String? {

@@ -48,7 +48,7 @@ final class BatchReceiver: FrameReceiver {
                 throw .unknownChannel(frame.channel)
             }
             channel.inbox.close()
-        case .join, .window, .taken, .slice, .timed, .external, .watermark, .idle, .tick, .barrier:
+        case .join, .window, .taken, .slice, .timed, .external, .watermark, .idle, .tick, .notice, .barrier:
             throw .unexpected(frame.kind)
         }
     }

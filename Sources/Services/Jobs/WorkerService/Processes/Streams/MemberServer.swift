@@ -88,6 +88,8 @@ final class MemberServer: Sendable {
                 guard let sharing = self.endpoints.sink(sink)?.capabilities.sharing else { throw Self.protocolError }
                 try sharing.serve(message)
                 return .number(0)
+            case .hasKey(let sink):
+                return .number(try self.endpoints.sink(sink)?.capabilities.hasKey?() == true ? 1 : 0)
             case .close(let number):
                 self.writers.removeValue(forKey: number)?.close()
                 return .number(0)

@@ -1,10 +1,11 @@
 internal import ConnectorKit
+internal import Engine
 internal import Locks
 
 /// A proxy for a stream's sink in a worker process.
 ///
 /// The stream's manager writes to the actual sink.
-final class RelayedStreamSink: StreamSink {
+final class RelayedStreamSink: StreamSink, CapableSink {
     private let sink: WrittenOutput.Sink
     let recordForm: OutputForm
     private let relay: SinkRelay
@@ -16,6 +17,13 @@ final class RelayedStreamSink: StreamSink {
     }
 
     var summary: String { self.sink.rawValue }
+
+    var sinkCapabilities: SinkCapabilities {
+        SinkCapabilities { [sink, relay] capabilities in
+            guard !ReleasedStreams.areRequired else { return }
+            capabilities.hasKey = { () throws(ConnectorError) in try relay.requests.ask(.hasKey(sink)) == .number(1) }
+        }
+    }
 
     func prepareStream() throws(ConnectorError) {}
 

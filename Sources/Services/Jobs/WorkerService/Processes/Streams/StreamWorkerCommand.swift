@@ -92,6 +92,8 @@ package enum StreamWorkerRequest: Hashable, Sendable {
     case close(Int)
     /// A message for ``WriterSharing/serve``.
     case serve(WrittenOutput.Sink, [UInt8])
+    /// A call of ``SinkCapabilities/hasKey``; it requires ``JobCatalog/historyVersion``.
+    case hasKey(WrittenOutput.Sink)
 }
 
 package enum StreamWorkerReply: Hashable, Sendable {

@@ -233,7 +233,7 @@ extension SentRemainder {
 extension StreamWorkerRequest {
     private enum Tag: UInt8 {
         case fileSize = 1
-        case read, makeWriter, write, flush, endEpoch, close, serve
+        case read, makeWriter, write, flush, endEpoch, close, serve, hasKey
     }
 
     /// The maximum number of bytes in one read request.
@@ -270,6 +270,9 @@ extension StreamWorkerRequest {
             writer.write(Tag.serve.rawValue)
             writer.write(sink.rawValue)
             writer.write(message)
+        case .hasKey(let sink):
+            writer.write(Tag.hasKey.rawValue)
+            writer.write(sink.rawValue)
         case .close(let number):
             writer.write(Tag.close.rawValue)
             writer.write(Int64(number))
@@ -297,6 +300,7 @@ extension StreamWorkerRequest {
         case .flush: self = .flush(try reader.readCount())
         case .endEpoch: self = .endEpoch(try reader.readCount(), try reader.read())
         case .serve: self = .serve(try WrittenOutput.Sink(from: &reader), try reader.readBytes())
+        case .hasKey: self = .hasKey(try WrittenOutput.Sink(from: &reader))
         case .close: self = .close(try reader.readCount())
         case nil: throw .invalid("the kind of request", offset: reader.position)
         }

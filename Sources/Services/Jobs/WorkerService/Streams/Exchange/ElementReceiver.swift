@@ -42,6 +42,9 @@ final class ElementReceiver: FrameReceiver {
         case (.watermark, _): element = .watermark(frame.time)
         case (.idle, _): element = .idle
         case (.tick, _): element = .tick(frame.time)
+        case (.notice, _) where frame.mergedCount == 0: element = .notice(.resumed)
+        case (.notice, _):
+            element = .notice(.frontier(MergePosition(time: frame.time, rank: UInt32(frame.mergedCount - 1))))
         case (.barrier, _): element = .barrier(frame.time)
         case (.end, _): element = .end
         default: throw .unexpected(frame.kind)

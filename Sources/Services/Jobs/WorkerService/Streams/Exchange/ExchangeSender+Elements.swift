@@ -19,7 +19,8 @@ extension ExchangeSender {
             frame.time = Int64(batch.rowCount)
             rows = SentRows(batch: batch.encoded().carrier)
         case .watermark(let time), .tick(let time), .barrier(let time): frame.time = time
-        case .idle, .end: break
+        case .notice(.frontier(let position)): (frame.time, frame.mergedCount) = (position.time, Int(position.rank) + 1)
+        case .idle, .end, .notice(.resumed): break
         case .tables: preconditionFailure("tables are never sent to another process")
         }
         self.send(frame, rows)
@@ -35,6 +36,7 @@ extension StreamElement {
         case .watermark: .watermark
         case .idle: .idle
         case .tick: .tick
+        case .notice: .notice
         case .barrier: .barrier
         case .end: .end
         }

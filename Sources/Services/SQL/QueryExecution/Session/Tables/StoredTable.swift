@@ -1,7 +1,7 @@
-package import Columns
+internal import Columns
 internal import Expressions
 internal import Locks
-package import QueryPlan
+internal import QueryPlan
 internal import SQLBinder
 
 /// The append-only row storage of an in-memory table.
@@ -159,18 +159,5 @@ extension LogicalPlan {
     /// Returns the in-memory tables that the plan reads.
     var snapshots: Set<ObjectIdentifier> {
         Set(self.tables.filter { $0 is TableSnapshot }.map { ObjectIdentifier($0) })
-    }
-
-    package var tables: [any Table] {
-        var (found, visited, waiting) = ([any Table](), Set<Int>(), [self])
-        while let plan = waiting.popLast() {
-            waiting += plan.inputs
-            switch plan.operation {
-            case .scan(let table, _): found.append(table)
-            case .shared(let shared) where visited.insert(shared.id).inserted: waiting.append(shared.plan)
-            default: break
-            }
-        }
-        return found
     }
 }

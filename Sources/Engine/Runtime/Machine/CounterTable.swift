@@ -25,6 +25,8 @@ struct CounterTable {
     /// Whether the current record needs ``commit()`` or ``rollBack()``.
     private(set) var hasPending: Bool = false
 
+    var hasExcess: Bool { self.excess != nil }
+
     /// Performs `increment-counter`.
     mutating func increment(_ arguments: UnsafeBufferPointer<Value>, at range: SourceRange) throws(EvaluationError) {
         let name: Value = unsafe arguments[0]
