@@ -50,6 +50,7 @@ final class Life {
         case .job, .chain: ClusterStreams(self)
         case .views: Views(self)
         case .rounds: Rounds(self)
+        case .timing: TimedStreams(self)
         }
 
     init(_ world: World) {

@@ -48,7 +48,7 @@ struct Event: CustomStringConvertible {
 
 /// The pipeline and the events that a seed chooses.
 struct LifePlan: CustomStringConvertible {
-    enum Shape: String, CaseIterable { case local, job, chain, views, rounds }
+    enum Shape: String, CaseIterable { case local, job, chain, views, rounds, timing }
     enum Language: String { case fl, sql }
     enum Operation { case copy, count, window }
     enum Source { case topic, database }
@@ -87,7 +87,7 @@ struct LifePlan: CustomStringConvertible {
     static let pythonSeeds: Range<UInt64> = 2_000_000_000..<2_001_000_000
 
     init(seed: UInt64, shape: Shape?) {
-        self.callsPython = Self.pythonSeeds.contains(seed) && shape != .views && shape != .rounds
+        self.callsPython = Self.pythonSeeds.contains(seed) && ![.views, .rounds, .timing].contains(shape)
         self.isCustom = seed >= Self.firstCustomSeed && seed.isMultiple(of: 2)
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
@@ -100,7 +100,7 @@ struct LifePlan: CustomStringConvertible {
         let other: Sink = !isUpdating ? .bucket : shape == .job ? .map : .topic
         self.sink = shape == .views ? .view : shape == .rounds ? .bucket : random.pick([.topic, .topic, other])
         self.workerCount = random.pick([1, 1, 2, 2, 3, 4])
-        self.nodeCount = shape == .local ? 1 : random.pick([3, 3, 3, 4])
+        self.nodeCount = shape == .local || shape == .timing ? 1 : random.pick([3, 3, 3, 4])
         self.intervalMilliseconds = random.pick([500, 1_000, shape == .views ? 2_000 : 10_000, 2_000, nil, nil])
         self.skipsErrors = shape == .job && random.chance(percent: 30)
         self.preemptionPerMille = random.pick([0, 2, 10])
@@ -145,7 +145,7 @@ struct LifePlan: CustomStringConvertible {
                 self.events.append(Event(number: self.events.count, kind: .upgrade, time: moment, seed: 0))
             }
         }
-        guard self.shape != .rounds else { return }
+        guard self.shape != .rounds, self.shape != .timing else { return }
         let lasting = self.shape == .local ? [] : NodeExperiments.kinds
         for kinds in [lasting, self.experiments, self.lastExperiments]
         where !kinds.isEmpty && random.chance(percent: 40) {
@@ -167,6 +167,7 @@ struct LifePlan: CustomStringConvertible {
             .killWorker, .killAtStart, .killAtFailpoint, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
             .fillDisk, .outage, .loseResponses, .addField, .rescale,
         ]
+        guard self.shape != .timing else { return kinds + [.stopAndResume] }
         kinds += self.source == .topic ? [.addPartition, .blockPartition, .blockPartition] : [.loseSlot]
         kinds +=
             self.shape == .views ? [.refresh, .rebuild, .addView, .killSQLProcess] : [.expireInput, .stopAndResume]
@@ -194,7 +195,7 @@ struct LifePlan: CustomStringConvertible {
                 .fenceLate, .pauseNodes,
             ] + (self.sink == .topic && self.language == .sql ? [.renameSink, .renameSink] : [])
         case .views: [.watchOutage, .restartInOutage]
-        case .rounds: []
+        case .rounds, .timing: []
         }
     }
 

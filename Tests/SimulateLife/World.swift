@@ -52,7 +52,7 @@ final class World: @unchecked Sendable {
         self.kernel.onErrors = { bytes, process in
             if bytes.text.contains("are damaged, so the totals start at zero") { self.hasLostCounts = true }
             // A node repeats the messages of its children.
-            if process.parent == nil || plan.shape == .local { self.note("  \(process): \(bytes.text.trimmed)") }
+            if process.parent == nil || plan.nodeCount == 1 { self.note("  \(process): \(bytes.text.trimmed)") }
         }
     }
 
