@@ -592,7 +592,10 @@ let connectors: [Target] =
     connector(
         "files",
         "FilesConnector",
-        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform", "WireFormat"],
+        [
+            "Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform", "SimulationSwitch",
+            "WireFormat",
+        ],
         testKit: ["SeedKit"]
     )
     + connector("stdout", "StdoutConnector")
@@ -672,7 +675,10 @@ let testTargets: [Target] = [
         ["Simulation", "RaftCore", "Linearizability", "CoreTypes", "ClusterCore", "DataCore"]
     ),
     testTool("Simulate", ["Simulation", "RaftCore", "GossipCore", "Linearizability", "ClusterCore", "DataCore"]),
-    testKit("SimulatedKernel", ["CoreTypes", "Environment", "EventLoops", "Platform", "Simulation", heap, nioCore]),
+    testKit(
+        "SimulatedKernel",
+        ["CoreTypes", "Environment", "EventLoops", "PathCalls", "Platform", "Simulation", heap, nioCore]
+    ),
     testKit(
         "ModelConnectors",
         [

@@ -1,6 +1,7 @@
 import CoreTypes
 package import Environment
 import Glibc
+import PathCalls
 package import Platform
 package import SimulationSwitch
 
@@ -39,6 +40,7 @@ package final class Kernel: SimulatedSystem, @unchecked Sendable {
             if left == 1 { self.kill(process) }
         }
         OperatingSystem.replace(with: self)
+        PathCalls.simulate(with: UserFiles(self))
         TaskThreads.install()
     }
 

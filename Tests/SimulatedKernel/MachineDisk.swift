@@ -6,12 +6,14 @@ import Simulation
 
 /// The file system of a machine, which keeps only synced names and bytes for certain when the power fails.
 package final class MachineDisk: Disk, @unchecked Sendable {
-    fileprivate final class Inode {
+    final class Inode {
         /// The entries of a directory, or nil for a file.
         var entries: [Substring: Inode]?
         var durableEntries: [Substring: Inode] = [:]
         var file = SimulatedDisk.File()
         var mappedAddress: UInt?
+        /// The inode number, which is assigned when it is first needed.
+        var number: Int?
 
         init(isDirectory: Bool) { self.entries = isDirectory ? [:] : nil }
     }
@@ -29,7 +31,7 @@ package final class MachineDisk: Disk, @unchecked Sendable {
 
     private func find(_ names: some Sequence<Substring>) -> Inode? { names.reduce(self.root) { $0?.entries?[$1] } }
 
-    private func existing(_ path: String, to action: String) throws(EnvironmentError) -> Inode {
+    func existing(_ path: String, to action: String) throws(EnvironmentError) -> Inode {
         guard let inode = self.find(Self.names(in: path)) else { throw .system("\(action) '\(path)'", code: ENOENT) }
         return inode
     }
@@ -46,7 +48,7 @@ package final class MachineDisk: Disk, @unchecked Sendable {
         guard self.fillCount == 0 else { throw .system(attempt(), code: ENOSPC) }
     }
 
-    fileprivate func waitForSync() { self.scheduler?.pause(microseconds: Self.syncMicroseconds) }
+    func waitForSync() { self.scheduler?.pause(microseconds: Self.syncMicroseconds) }
 
     package func createDirectory(_ path: String) throws(EnvironmentError) {
         self.scheduler?.preempt()
@@ -62,6 +64,15 @@ package final class MachineDisk: Disk, @unchecked Sendable {
             }
             parent = child
         }
+    }
+
+    /// Creates one directory, whose name is not durable yet.
+    func makeDirectory(_ path: String) throws(EnvironmentError) {
+        self.scheduler?.preempt()
+        let (parent, name) = try self.place(of: path, to: "create")
+        guard parent.entries?[name] == nil else { throw .system("create '\(path)'", code: EEXIST) }
+        try self.requireSpace(to: "create the directory '\(path)'")
+        parent.entries?[name] = Inode(isDirectory: true)
     }
 
     package func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
@@ -155,6 +166,18 @@ package final class MachineDisk: Disk, @unchecked Sendable {
         return entries.sorted { $0.key < $1.key }.flatMap { name, inode in
             inode.entries == nil ? ["\(directory)/\(name)"] : self.files(in: "\(directory)/\(name)")
         }
+    }
+
+    /// Stores a file and its directories durably, even on a full disk.
+    package func putFile(_ path: String, _ bytes: [UInt8]) {
+        var parent = self.root
+        for name in Self.names(in: path).dropLast() {
+            let child = parent.entries?[name] ?? Inode(isDirectory: true)
+            parent.entries?[name] = child
+            parent.durableEntries[name] = child
+            parent = child
+        }
+        self[path] = bytes
     }
 
     /// The bytes of a file; setting them is durable at once, and works on a full disk.

@@ -9,20 +9,24 @@ internal import SimulationSwitch
 /// They report failure as the C functions do: they return -1 or nil and set `errno`.
 package enum PathCalls {
     package static func open(_ path: String, _ flags: Int32, _ mode: mode_t = 0) -> Int32 {
-        unsafe self.pass(path, failure: -1) { unsafe Glibc.open($0, flags, mode) }
+        if let simulated { return simulated.open(path, flags: flags) }
+        return unsafe self.pass(path, failure: -1) { unsafe Glibc.open($0, flags, mode) }
     }
 
     package static func makeDirectory(_ path: String, _ mode: mode_t) -> Int32 {
-        unsafe self.pass(path, failure: -1) { unsafe mkdir($0, mode) }
+        if let simulated { return simulated.makeDirectory(path) }
+        return unsafe self.pass(path, failure: -1) { unsafe mkdir($0, mode) }
     }
 
     package static func removeDirectory(_ path: String) -> Int32 {
-        unsafe self.pass(path, failure: -1) { unsafe rmdir($0) }
+        if let simulated { return simulated.remove(path) }
+        return unsafe self.pass(path, failure: -1) { unsafe rmdir($0) }
     }
 
     /// Removes a file or a symbolic link, without following the link.
     package static func unlink(_ path: String) -> Int32 {
-        unsafe self.pass(path, failure: -1) { unsafe Glibc.unlink($0) }
+        if let simulated { return simulated.remove(path) }
+        return unsafe self.pass(path, failure: -1) { unsafe Glibc.unlink($0) }
     }
 
     /// Removes a file or an empty directory.
@@ -36,7 +40,8 @@ package enum PathCalls {
     }
 
     package static func rename(_ path: String, to newPath: String) -> Int32 {
-        unsafe self.pass(path, failure: -1) { old in
+        if let simulated { return simulated.rename(path, to: newPath) }
+        return unsafe self.pass(path, failure: -1) { old in
             unsafe self.pass(newPath, failure: -1) { new in unsafe Glibc.rename(old, new) }
         }
     }
@@ -48,7 +53,8 @@ package enum PathCalls {
     }
 
     package static func access(_ path: String, _ mode: Int32) -> Int32 {
-        unsafe self.pass(path, failure: -1) { unsafe faccessat(AT_FDCWD, $0, mode, AT_EACCESS) }
+        if let simulated { return simulated.status(of: path) == nil ? -1 : 0 }
+        return unsafe self.pass(path, failure: -1) { unsafe faccessat(AT_FDCWD, $0, mode, AT_EACCESS) }
     }
 
     /// Changes the permissions of a file or directory.
@@ -60,14 +66,15 @@ package enum PathCalls {
     ///
     /// If `followsLinks` is true, a symbolic link is resolved to its target.
     package static func status(_ path: String, _ status: inout stat, followsLinks: Bool = true) -> Int32 {
-        unsafe self.pass(path, failure: -1) {
+        if let simulated { return simulated.status(of: path)?.store(in: &status) ?? -1 }
+        return unsafe self.pass(path, failure: -1) {
             unsafe fstatat(AT_FDCWD, $0, &status, followsLinks ? 0 : AT_SYMLINK_NOFOLLOW)
         }
     }
 
     /// Returns the canonical path, without symbolic links, `.` or `..`.
     package static func real(_ path: String) -> String? {
-        if SimulationSwitch.isOn { return path }
+        if SimulationSwitch.isOn { return path.contains("*") ? nil : path }
         guard let resolved = unsafe self.pass(path, failure: nil, to: { unsafe realpath($0, nil) }) else { return nil }
         defer { unsafe free(resolved) }
         return unsafe String(cString: resolved)

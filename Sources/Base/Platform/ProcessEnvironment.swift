@@ -1,4 +1,5 @@
 internal import Glibc
+internal import SimulationSwitch
 
 /// The environment of this process.
 package enum ProcessEnvironment {
@@ -15,6 +16,8 @@ package enum ProcessEnvironment {
         if let system = OperatingSystem.simulated { return system.setVariable(name, to: value) }
         _ = unsafe setenv(name, value, 1)
     }
+
+    package static var processID: Int32 { SimulationSwitch.simulator?.processID ?? getpid() }
 
     /// The host name of this machine, or an empty string if it has none.
     package static var machineName: String {

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 internal import PathCalls
+internal import Platform
 
 /// An open file with exactly one owner.
 ///
@@ -84,13 +85,13 @@ struct OpenFile: ~Copyable {
     }
 
     deinit {
-        if self.descriptor >= 0 { close(self.descriptor) }
+        if self.descriptor >= 0 { DescriptorCalls.close(self.descriptor) }
     }
 
     /// Returns whether the file still has a directory entry, that is, has not been unlinked.
     func hasName() throws(SystemFailure) -> Bool {
         var status = stat()
-        guard unsafe fstat(self.descriptor, &status) == 0 else { throw SystemFailure.last }
+        guard DescriptorCalls.status(self.descriptor, &status) == 0 else { throw SystemFailure.last }
         return status.st_nlink > 0
     }
 
@@ -100,7 +101,7 @@ struct OpenFile: ~Copyable {
             (status.st_mode, status.st_size) = (S_IFREG, off_t(remote.byteCount))
             return FileStatus(status)
         }
-        guard unsafe fstat(self.descriptor, &status) == 0 else { throw SystemFailure.last }
+        guard DescriptorCalls.status(self.descriptor, &status) == 0 else { throw SystemFailure.last }
         return FileStatus(status)
     }
 
@@ -124,7 +125,7 @@ struct OpenFile: ~Copyable {
             return known.count
         }
         while true {
-            let count = unsafe pread(self.descriptor, buffer.baseAddress, buffer.count, off_t(offset))
+            let count = unsafe DescriptorCalls.read(self.descriptor, at: offset, into: buffer)
             if count >= 0 { return count }
             guard errno == EINTR else { throw SystemFailure.last }
         }
@@ -150,11 +151,8 @@ struct OpenFile: ~Copyable {
     func write(_ bytes: UnsafeRawBufferPointer) throws(SystemFailure) {
         var written = 0
         while written < bytes.count {
-            let count = unsafe Glibc.write(
-                self.descriptor,
-                bytes.baseAddress?.advanced(by: written),
-                bytes.count - written
-            )
+            let rest = unsafe UnsafeRawBufferPointer(rebasing: bytes[written...])
+            let count = unsafe DescriptorCalls.write(self.descriptor, rest)
             if count > 0 {
                 written += count
             } else if errno != EINTR {
@@ -170,7 +168,7 @@ struct OpenFile: ~Copyable {
     }
 
     func synchronize() throws(SystemFailure) {
-        guard fsync(self.descriptor) == 0 else { throw SystemFailure.last }
+        guard DescriptorCalls.synchronize(self.descriptor) == 0 else { throw SystemFailure.last }
     }
 
     /// Locks the file against other processes for as long as it is open.
@@ -180,10 +178,10 @@ struct OpenFile: ~Copyable {
     /// The default timeout is longer than a killed process takes to exit.
     func lock(waiting milliseconds: Int = 1_000) throws(SystemFailure) -> Bool {
         for _ in 0...(milliseconds / Self.lockPauseMilliseconds) {
-            if flock(self.descriptor, LOCK_EX | LOCK_NB) == 0 { return true }
+            if DescriptorCalls.lock(self.descriptor) == 0 { return true }
             guard errno == EWOULDBLOCK else { throw SystemFailure.last }
             // There is no notification when a lock is released, so poll.
-            _ = poll(nil, 0, Int32(Self.lockPauseMilliseconds))
+            Wakeup().wait(milliseconds: Int64(Self.lockPauseMilliseconds))
         }
         return false
     }

@@ -16,6 +16,11 @@ struct DirectoryListing {
 
     /// Lists a directory, and throws if it cannot be read.
     init(of path: String) throws(SystemFailure) {
+        if let files = PathCalls.simulated {
+            guard let names = files.list(path) else { throw SystemFailure.last }
+            (self.names, self.nonUTF8Names) = (names, [])
+            return
+        }
         guard let directory = unsafe PathCalls.openDirectory(path) else { throw SystemFailure.last }
         defer { unsafe closedir(directory) }
         var names: [String] = []

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 internal import PathCalls
+internal import Platform
 
 /// The directory of a `distributed-path` sink, with operations to inspect and clean it.
 ///
@@ -35,13 +36,10 @@ struct OutputDirectory {
         return self.partPrefix + String(repeating: "0", count: max(0, 5 - digits.count)) + digits
     }
 
-    /// Returns a unique name for a staging directory, built from the process ID and the time.
-    static func newStageName() -> String {
-        var now = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &now)
-        let nanoseconds = UInt64(now.tv_sec) * 1_000_000_000 + UInt64(now.tv_nsec)
-        return "\(self.stagePrefix)\(getpid())-\(String(nanoseconds, radix: 16))"
-    }
+    /// The start of the names of this process's staging directories.
+    private static var ownPrefix: String { "\(self.stagePrefix)\(ProcessEnvironment.processID)-" }
+
+    static func newStageName() -> String { self.ownPrefix + String(SystemEntropy().next(), radix: 16) }
 
     func file(_ name: String) -> String {
         FileFinder.join(self.path, name)
@@ -186,7 +184,7 @@ struct OutputDirectory {
     /// `stageName` is the staging directory of that run, if known. `isOurs` is true if the other writer is known to be
     /// a sink in this process.
     func isTaken(by stageName: String?, isOurs: Bool = false) -> ConnectorError {
-        let isOurs = isOurs || stageName?.hasPrefix("\(Self.stagePrefix)\(getpid())-") == true
+        let isOurs = isOurs || stageName?.hasPrefix(Self.ownPrefix) == true
         let message =
             isOurs
             ? "another job of this program, or another sink of this job, is writing there; give each its own "
