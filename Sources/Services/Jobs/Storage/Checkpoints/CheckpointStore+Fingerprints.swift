@@ -9,19 +9,12 @@ extension DiskCheckpointStore {
     static let countsName = "counts"
 
     func writeTables(of manifest: CheckpointManifest) throws(EnvironmentError) {
-        let isNeeded = (manifest.fingerprints ?? [:]).keys.contains {
-            $0 == CheckpointManifest.plannerOwner || $0.hasPrefix(CheckpointManifest.catalogPrefix)
-        }
-        try self.write(manifest.fingerprints, as: Self.fingerprintsName, of: manifest.number, isDurable: isNeeded)
-        try self.write(manifest.storedCounts, as: Self.countsName, of: manifest.number, isDurable: true)
+        try self.write(manifest.fingerprints, as: Self.fingerprintsName, of: manifest.number)
+        try self.write(manifest.storedCounts, as: Self.countsName, of: manifest.number)
     }
 
-    private func write(
-        _ table: [String: [String: UInt64]]?,
-        as name: String,
-        of number: Int64,
-        isDurable: Bool
-    ) throws(EnvironmentError) {
+    private func write(_ table: [String: [String: UInt64]]?, as name: String, of number: Int64) throws(EnvironmentError)
+    {
         guard let table else { return }
         let lines = table.flatMap { id, numbers in
             numbers.map {
@@ -35,12 +28,11 @@ extension DiskCheckpointStore {
         if name == Self.fingerprintsName,
             let file = self.link("\(self.path(number - 1))/\(name)", with: bytes, to: path)
         {
-            if isDurable { try file.synchronize() }
-            return
+            return try file.synchronize()
         }
         let file = try self.disk.createFile(replacing: path)
         try file.append(bytes)
-        if isDurable { try file.synchronize() }
+        try file.synchronize()
     }
 
     /// Links the previous checkpoint's file if it has the same content, because creating a file costs much more.
