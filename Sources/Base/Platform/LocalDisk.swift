@@ -225,4 +225,16 @@ extension LocalDisk {
         guard PathCalls.status(path, &status) == 0 else { return nil }
         return "\(status.st_ino) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)"
     }
+
+    /// Returns whether a process has a file open for writing, which the kernel reveals only to its owner and to root.
+    ///
+    /// Source: fcntl(2), "Leases".
+    package static func isBeingWritten(_ path: String) -> Bool {
+        let descriptor: Int32 = PathCalls.open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else { return false }
+        defer { DescriptorCalls.close(descriptor) }
+        let (setSignal, setLease): (Int32, Int32) = (10, 1_024)
+        // A writer that arrives during the lease causes a signal, and this one is ignored by default.
+        return fcntl(descriptor, setSignal, SIGURG) == 0 && fcntl(descriptor, setLease, F_RDLCK) != 0 && errno == EAGAIN
+    }
 }

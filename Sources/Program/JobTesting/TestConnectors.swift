@@ -50,7 +50,7 @@ struct TestConnectors: ListingResolver {
             return try self.table(call, options: ["format": .string("json")])
         default:
             let names = traits.resource == .other ? [self.name(of: call)] : call.texts.map(TestFolder.name)
-            for name in names { self.records.noteSource(name, isStreamed: true) }
+            for name in names { self.records.noteSource(name, isStreamed: true, isLookup: call.isLookup) }
             if traits.resource == .files, call.boolean("header") == true { self.inputs.noteHeader(of: names) }
             if ["text", "bytes", "raw"].contains(call.text("format")) { self.inputs.noteVerbatim(names) }
             var topic = TestTopic(names: names, records: self.records)

@@ -29,12 +29,17 @@ final class TestRecords: Sendable {
         var isSource = false
         var isSink = false
         var isStreamed = false
+        /// Whether only lookup tables read the topic, and how many messages they have received before their steps.
+        var isLookup: Bool = false
+        var loadedCount: Int = 0
     }
 
     private struct State {
         var topics: [String: Topic] = [:]
         var writtenBytes = 0
         var streamReaderCount = 0
+        /// The inputs that precede all other steps.
+        var leading: [(name: String, messages: [TestMessage])] = []
     }
 
     static let bytesLimit = 256 << 20
@@ -52,8 +57,11 @@ final class TestRecords: Sendable {
     var sinkNames: [String] { self.state.withLock { $0.topics.filter(\.value.isSink).keys.sorted() } }
     var streamReaderCount: Int { self.state.withLock { $0.streamReaderCount } }
 
-    func noteSource(_ name: String, isStreamed: Bool) {
-        self.update(name) { ($0.isSource, $0.isStreamed) = (true, $0.isStreamed || isStreamed) }
+    func noteSource(_ name: String, isStreamed: Bool, isLookup: Bool = false) {
+        self.update(name) {
+            $0.isLookup = isLookup && ($0.isLookup || !$0.isSource)
+            ($0.isSource, $0.isStreamed) = (true, $0.isStreamed || isStreamed)
+        }
     }
 
     func noteSink(_ name: String) { self.update(name) { $0.isSink = true } }
@@ -63,8 +71,27 @@ final class TestRecords: Sendable {
 
     // MARK: Sources
 
-    func give(_ messages: [TestMessage], to name: String) { self.update(name) { $0.given += messages } }
-    func release(_ message: TestMessage, to name: String) { self.update(name) { $0.arrived.append(message) } }
+    func give(_ messages: [TestMessage], to name: String, isLeading: Bool) {
+        self.update(name) { $0.given += messages }
+        if isLeading { self.state.withLock { $0.leading.append((name, messages)) } }
+    }
+
+    /// Releases the records of lookup tables that precede those of the stream, because files are read at the start.
+    func loadTables() {
+        for (name, messages) in self.state.withLock({ exchange(&$0.leading, with: []) }) {
+            if self.update(name, { $0.isLookup }) {
+                self.update(name) {
+                    ($0.arrived, $0.loadedCount) = ($0.arrived + messages, $0.loadedCount + messages.count)
+                }
+            } else if self.isStreamed(name) {
+                return
+            }
+        }
+    }
+
+    func release(_ message: TestMessage, to name: String) {
+        self.update(name) { if $0.loadedCount > 0 { $0.loadedCount -= 1 } else { $0.arrived.append(message) } }
+    }
 
     func count(of name: String, isWhole: Bool) -> Int64 {
         Int64(self.update(name) { isWhole ? $0.given.count + $0.written.count : $0.arrived.count })

@@ -58,10 +58,12 @@ package struct TestRunner {
 
     private init(_ test: JobTest, _ folder: TestFolder, timeout: Int64) {
         let (inputs, records) = (TestInputs(test), TestRecords())
-        var now = test.startTime
+        var (now, isLeading) = (test.startTime, true)
         for step in test.steps {
             if case .clock(let time) = step.kind { now = time }
-            if let list = step.input { records.give(inputs.messages(of: list, now: now), to: list.name) }
+            isLeading = isLeading && step.input != nil
+            guard let list = step.input else { continue }
+            records.give(inputs.messages(of: list, now: now), to: list.name, isLeading: isLeading)
         }
         (self.test, self.timeout, self.connectors) = (test, timeout, TestConnectors(inputs, records, folder))
         self.progress = TestProgress(test, self.connectors)

@@ -44,6 +44,7 @@ private final class TestTopicReader: LogReader {
     init(_ records: TestRecords) { self.records = records }
 
     func add(_ splits: [StreamSplit]) {
+        self.records.loadTables()
         if self.splits.isEmpty, splits.contains(where: { !$0.name.hasSuffix(TestTopic.wholeSuffix) }) {
             self.records.noteStreamReader()
         }

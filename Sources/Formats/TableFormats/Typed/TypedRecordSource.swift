@@ -131,6 +131,8 @@ struct TypedRecordSource: CapableSource {
         targetBytes: Int64,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
+        // A lookup table is read again and again, and its definition may have changed in between.
+        if self.isDatabase, self.call.isLookup { self.cache.entry.withLock { $0 = nil } }
         guard let source = self.files else { return try self.tableSplits() }
         // With this framing, the connector does not examine the files as text.
         let files = try source.enumerateSplits(framing: .whole(lengthLimit: .max), targetBytes: .max, noting: note)

@@ -56,6 +56,9 @@ public struct ConnectorSettings: Hashable, Sendable {
     public let arguments: [SettingValue]
     public let options: [String: SettingValue]
 
+    /// Whether the source is that of a lookup table.
+    package var isLookup: Bool = false
+
     public init(name: String, arguments: [SettingValue], options: [String: SettingValue]) {
         self.name = name
         self.arguments = arguments

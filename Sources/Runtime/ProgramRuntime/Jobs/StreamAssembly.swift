@@ -140,6 +140,7 @@ struct StreamAssembly {
                 if definition.source.traits.contains(.messages) {
                     settings = settings.setting(CorrectionHeader.option, to: .boolean(true))
                 }
+                settings.isLookup = true
                 let made = try self.connectors.makeSource(settings).reportingLosses(to: warnings)
                 let source = InferringSource.wrapping(made, decodedBy: DecodeStep(format: definition.format))
                 let isDatabase: Bool = made.capabilities.isDatabase

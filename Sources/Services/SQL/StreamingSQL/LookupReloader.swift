@@ -28,7 +28,7 @@ final class LookupReloader: Sendable {
             throw QueryError("io", "cannot follow the lookup tables: \(error)")
         }
         self.thread.post { [weak self, read = Read(perform: perform)] in
-            var (pace, number) = (ReloadPace(), 0)
+            var (pace, number, lastFailed) = (ReloadPace(), 0, -1)
             let pause = Wakeup()
             while self != nil {
                 pause.wait(milliseconds: Self.checkMilliseconds)
@@ -38,14 +38,15 @@ final class LookupReloader: Sendable {
                     let lookups: StreamLookups = try read.perform()
                     self?.state.withLock { $0 = State(latest: (number, lookups)) }
                 } catch {
-                    self?.state.withLock { $0.failure = error }
+                    // One read can fail because it has overlapped with the replacement of the table.
+                    if exchange(&lastFailed, with: number) == number - 1 { self?.state.withLock { $0.failure = error } }
                 }
                 pace.end()
             }
         }
     }
 
-    /// Returns the rows of the last read, or throws if it has failed, so that no row is joined with outdated ones.
+    /// Returns the rows of the last read, or throws if the last two have failed, so that no row is joined with outdated ones.
     func latest() throws(QueryError) -> (number: Int, StreamLookups)? {
         let state: State = self.state.withLock { $0 }
         if let failure = state.failure { throw failure }

@@ -46,7 +46,13 @@ final class PostgresReader: TableReader {
         }
         // TRUNCATE and ALTER TABLE can replace the file of a table, which then looks empty in an older snapshot.
         let (oid, source) = (self.table.description.oid, self.table.description.source)
-        let isReplaced = oid == 0 ? "false" : "\(Quoted.literal(source))::regclass::oid <> \(oid)::oid"
+        // The name is resolved in the newest catalogue. Another table is as good if the snapshot has it under that name.
+        let (current, names) = (
+            "\(Quoted.literal(source))::regclass::oid", "pg_catalog.parse_ident(\(Quoted.literal(source)))"
+        )
+        let named =
+            "SELECT FROM pg_catalog.pg_class WHERE oid = \(current) AND relname = (\(names))[cardinality(\(names))]"
+        let isReplaced = oid == 0 ? "false" : "\(current) <> \(oid)::oid AND NOT EXISTS (\(named))"
         let select = self.table.select(self.request, from: split.start, to: split.end)
         let check = """
             EXPLAIN \(select);

@@ -2,8 +2,9 @@ internal import ConnectorKit
 internal import Engine
 internal import Platform
 
-/// The rows of a table over captured changes, which is loaded again after its temporary capture has been lost.
+/// The rows of a table over captured changes, which is loaded again after a migration or the loss of its capture.
 final class CapturedFeed: TableFeed {
+    private let table: RecordTable
     private var feed: LogFeed?
     private let load: () throws(ConnectorError) -> LogFeed
     private var pace = ReloadPace()
@@ -15,15 +16,15 @@ final class CapturedFeed: TableFeed {
     var pauseMilliseconds: Int64 { 50 }
     var waitsForCheckpoint: Bool { false }
 
-    init(_ feed: LogFeed, load: @escaping () throws(ConnectorError) -> LogFeed) {
-        (self.feed, self.load) = (feed, load)
+    init(_ table: RecordTable, _ feed: LogFeed, load: @escaping () throws(ConnectorError) -> LogFeed) {
+        (self.table, self.feed, self.load) = (table, feed, load)
         (self.layers, self.summary, self.wakeup) = (feed.layers, feed.summary, feed.wakeup)
     }
 
     func poll() throws(ConnectorError) -> Bool {
         if let feed = self.feed {
             // An error that does not come from the lost capture recurs when the table is loaded.
-            guard let hasChanged = try? feed.poll() else {
+            guard !feed.hasMissedChanges(), let hasChanged = try? feed.poll() else {
                 self.feed = nil
                 return false
             }
@@ -34,6 +35,7 @@ final class CapturedFeed: TableFeed {
         defer { self.pace.end() }
         do { self.feed = try self.load() } catch {
             if error.domain == .user { throw error }
+            self.table.reportOldRows(error.message, about: self.summary)
             return false
         }
         self.layers = self.feed?.layers ?? self.layers

@@ -17,7 +17,7 @@ final class FileFeed: TableFeed {
     var completeTime: Int64 { .max }
     var summary: String { self.table.source.summary }
     var pauseMilliseconds: Int64 { 1_000 }
-    var waitsForCheckpoint: Bool { true }
+    var waitsForCheckpoint: Bool { !self.table.isDatabase }
 
     init(_ table: RecordTable, bytesLimit: Int) throws(ConnectorError) {
         let splits: [Split] = try table.splits()
@@ -33,28 +33,32 @@ final class FileFeed: TableFeed {
     func poll() -> Bool {
         guard !FixedEnvironment.isOn, self.pace.begin(isDatabase: self.table.isDatabase) else { return false }
         defer { self.pace.end() }
-        // A file can be missing while it is being replaced.
-        guard let splits = try? self.table.splits(), case let listing = Self.listing(splits) else { return false }
+        let splits: [Split]
+        do { splits = try self.table.splits() } catch {
+            // A file can be missing for a moment while it is being replaced.
+            if exchange(&self.seen, with: []).isEmpty { self.table.reportOldRows(error.message, about: self.summary) }
+            return false
+        }
+        let listing: [String] = Self.listing(splits)
         // A file that is still being written differs between two polls.
         let isStable: Bool = exchange(&self.seen, with: listing) == listing
         guard self.table.isDatabase || isStable && listing != self.loaded else { return false }
         do throws(ConnectorError) {
             let rows: LookupTable = try self.table.read(splits, bytesLimit: self.bytesLimit)
             if !self.table.isDatabase, try Self.listing(self.table.splits()) != listing { return false }
+            // A program that rewrites a file empties it first, and may pause after any record.
+            let hasShrunk: Bool = !self.table.isDatabase && rows.recordCount < self.layers[0].recordCount
+            if hasShrunk, splits.contains(where: { LocalDisk.isBeingWritten($0.resource) }) { return false }
             self.loaded = listing
-            // A program that rewrites a file empties it first.
-            guard
-                self.table.isDatabase || !splits.contains(where: { $0.weightBytes == 0 })
-                    || rows.recordCount >= self.layers[0].recordCount
-            else { return false }
+            if hasShrunk, let empty = splits.first(where: { $0.weightBytes == 0 }) {
+                self.table.reportOldRows("'\(empty.resource)' is empty", about: "\(listing)")
+                return false
+            }
             self.layers = [rows]
             return true
         } catch {
             if error.domain == .user { self.loaded = listing }
-            self.table.warnings?.report(
-                "a lookup table keeps its old rows: \(error.message)",
-                about: "old rows of \(listing)"
-            )
+            self.table.reportOldRows(error.message, about: "\(listing)")
             return false
         }
     }

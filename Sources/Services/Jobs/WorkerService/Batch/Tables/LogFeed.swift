@@ -1,11 +1,16 @@
 internal import ConnectorKit
 internal import Engine
+internal import Locks
 internal import Platform
 
 /// The rows of a table over a topic or over the changes of a database.
 ///
 /// Each poll adds a layer, and a layer is merged into the one below it when it reaches a quarter of that one's size.
 final class LogFeed: TableFeed {
+    private final class Flag: Sendable {
+        let isSet = Mutex(false)
+    }
+
     private let table: RecordTable
     private let source: any StreamSource
     private let bytesLimit: Int
@@ -16,6 +21,10 @@ final class LogFeed: TableFeed {
     private var positions: [Int64] = []
     /// The ends that the splits had at some time, which the reader passes even if it never reaches the current ends.
     private var target: (time: Int64, ends: [Int64])?
+    /// Whether a migration has changed rows without logging them, and when that was last checked.
+    private let isOutdated = Flag()
+    private var checkedAt: Duration = SystemMonotonicClock().now
+    private static let catalogInterval = Duration.seconds(2)
     private let block = MessageBlock(capacity: 1_024)
     /// The ``LookupTableBuilder/rowKeys`` of all layers.
     private var rowKeys: [[UInt8]: [UInt8]] = [:]
@@ -40,6 +49,7 @@ final class LogFeed: TableFeed {
         (self.table, self.source, self.bytesLimit, self.wakeup) = (table, source, bytesLimit, wakeup)
         let found: [StreamSplit]
         if let log = source.capabilities.transactions {
+            log.compare(with: [:]) { [isOutdated] _ in isOutdated.isSet.withLock { $0 = true } }
             found = try log.discoverSplits(of: [log], known: [[]], owner: nil)
             let reader: any TransactionalReader = log.makeReaders(of: [log], scratchDirectory: nil) { wakeup.signal() }[
                 0
@@ -149,6 +159,14 @@ final class LogFeed: TableFeed {
             }
             (self.completeTime, self.target) = (max(self.completeTime, goal.time), nil)
         }
+    }
+
+    /// Returns whether the table must be loaded again, because the database has changed rows without logging them.
+    func hasMissedChanges() -> Bool {
+        guard SystemMonotonicClock().now - self.checkedAt >= Self.catalogInterval else { return false }
+        _ = try? self.source.discoverLaterSplits()
+        self.checkedAt = SystemMonotonicClock().now
+        return self.isOutdated.isSet.withLock { $0 }
     }
 
     func poll() throws(ConnectorError) -> Bool {

@@ -50,7 +50,8 @@ struct RecordTable: Sendable {
             guard use == .following, !source.isBounded else { return log.closed() }
             feed =
                 isCaptured
-                ? CapturedFeed(log) { () throws(ConnectorError) in try LogFeed(self, source, bytesLimit: limit) } : log
+                ? CapturedFeed(self, log) { () throws(ConnectorError) in try LogFeed(self, source, bytesLimit: limit) }
+                : log
         } else {
             guard use == .following else { return try self.read(self.splits(), bytesLimit: limit) }
             feed = try FileFeed(self, bytesLimit: limit)
@@ -82,6 +83,10 @@ struct RecordTable: Sendable {
             do { try builder.add(block, of: split) } catch { throw self.failure(error) }
         }
         do { try builder.endSplit() } catch { throw self.failure(error) }
+    }
+
+    func reportOldRows(_ reason: String, about subject: String) {
+        self.warnings?.report("a lookup table keeps its old rows: \(reason)", about: "old rows of \(subject)")
     }
 
     func failure(_ error: LookupTableError) -> ConnectorError {
