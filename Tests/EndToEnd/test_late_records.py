@@ -1,5 +1,6 @@
 """What a stream that has chosen no watermark does with a late record."""
 
+import json
 import subprocess
 
 import harness
@@ -61,6 +62,60 @@ class LateRecords(WithTopics):
 
         self.assertEqual(code, 0, log)
         self.assertIn('"p":1,"n":2', "".join(path.read_text() for path in self.folder.glob("out/part-*")))
+
+    def flow(self, steps, sink=TOPIC):
+        return f'(define-dataflow p (source a (kafka-topic "in") :time :ts) (flow b a {steps}) (sink b {sink}))'
+
+    def test_a_correction_passes_a_filter(self):
+        code, log = self.run_with_late(self.flow(f"{TUMBLING} (filter (lambda (r) (> (get r :n) 1)))"), at(1, 2, 15, 60), at(3, 16))
+
+        self.assertEqual((code, self.counts()), (0, {0: 3, 10: 2}), log)
+
+    def test_a_correction_that_a_filter_removes_stops_the_stream(self):
+        steps = TUMBLING.replace(":n", ":p (pane) :n") + " (filter (lambda (r) (< (get r :n) 2)))"
+        code, log = self.run_with_late(self.flow(steps), at(1, 60), at(3))
+
+        self.assertEqual(code, 1, log)
+        self.assertIn("would have to be deleted", log)
+
+    def test_a_correction_whose_pane_a_step_removes_is_not_appended(self):
+        steps = TUMBLING.replace(":n", ":p (pane) :n") + " (map (lambda (r) (dissoc r :p)))"
+        code, log = self.run_with_late(self.flow(steps, FILES), at(1, 60), at(3))
+
+        self.assertEqual(code, 1, log)
+        self.assertIn("cannot replace it", log)
+
+    def test_a_map_keeps_the_newest_result_that_has_passed_a_filter(self):
+        steps = f"{TUMBLING} (filter (lambda (r) (> (get r :n) 1)))"
+        text = '(define m (distributed-map "m"))' + self.flow(steps, "m") + '(println "newest" (get (get m "a" {}) :window-start))'
+        self.run_with_late(text, at(1, 2, 11, 12, 21, 60), at(3))
+
+        self.assertIn("newest 10000", self.finish("p", text))
+
+    def test_only_a_map_receives_the_newest_result_again(self):
+        text = self.flow(TUMBLING, f'(distributed-map "m")) (sink b {TOPIC}')
+
+        code, log = self.run_with_late(text, at(11, 60), at(3))
+
+        self.assertEqual((code, sorted(row["window-start"] for row in self.read("out"))), (0, [0, 10_000]), log)
+
+    def join_late(self, kind, late):
+        self.create(other=1)
+        self.send("other", [{"k": "a", "ts": 2000, "v": 7}, {"k": "b", "ts": 60_000}])
+        text = f"""(define-dataflow p (source a (kafka-topic "in") :time :ts) (source b (kafka-topic "other") :time :ts)
+          (flow c ({kind} (a :k) (b :k) :to "5 s" (lambda (a b) {{:a (get (or a {{}}) :ts) :v (get (or b {{}}) :v)}}))) (sink c {TOPIC}))"""
+        return self.run_with_late(text, at(60), late, "--parallelism", "3")
+
+    def test_the_join_of_a_dataflow_finds_an_expired_partner_or_its_absence(self):
+        code, log = self.join_late("left-join", at(1, 20))
+
+        self.assertEqual(code, 0, log)
+        self.assertCountEqual(self.read("out"), [{"a": 1000, "v": 7}, {"a": 20_000, "v": None}])
+
+    def test_the_join_of_a_dataflow_does_not_match_a_record_that_it_has_emitted_as_unmatched(self):
+        code, log = self.join_late("right-join", at(1))
+
+        self.assertEqual((code, self.read("out")), (1, [{"a": None, "v": 7}]), log)
 
     def test_closed_sessions_are_not_merged(self):
         code, log = self.run_with_late(program(f'(window (session-window "10 s") {GROUP})'), at(1, 16, 60), at(8))
@@ -125,6 +180,13 @@ class LateRecords(WithTopics):
 
         self.assertEqual((code, self.read("out")), (0, [{"k": "a", "ts": 1000, "v": 7}]), log)
 
+    def test_a_shorter_time_limit_loses_no_match_of_an_absence(self):
+        text = program("""(pattern :k :within "5 min" (step :x (lambda (e) (< (get e :ts) 5000))) (without :paid)) (map :x)""")
+
+        code, log = self.run_with_late(text, at(1, 60) + at(2, key="b"), at(70, 900), edit=("5 min", "10 s"))
+
+        self.assertEqual((code, sorted(row["k"] for row in self.read("out"))), (0, ["a", "b"]), log)
+
     def test_an_ordered_stage_refuses_a_record_before_one_that_it_has_processed(self):
         code, log = self.run_with_late(
             program("(process :k :order 'time (on-event emit))".replace("emit", "(lambda (e) (emit e))")), at(5, 60), at(1)
@@ -144,6 +206,22 @@ class StoredInput(harness.WithDirectory):
 
         for options in ["--parallelism", "1"], ["--parallelism", "3"], ["--parallelism", "3", "--processes", "2"]:
             self.assertEqual(self.printed(self.RISING % ("sorted", ""), *options), ["true"] * 160_000, options)
+
+    def test_more_files_than_can_be_open_are_merged(self):
+        for number in range(300):
+            self.write(f"many/{number}.json", "".join(f'{{"k":{time % 7},"ts":{time}}}\n' for time in range(number, 30_000, 300)))
+
+        self.assertEqual(self.printed(self.RISING % ("many", "")), ["true"] * 30_000)
+
+    def test_count_windows_receive_sorted_files_in_order(self):
+        for number in range(4):
+            self.write(f"counted/{number}.json", "".join(f'{{"k":1,"ts":{time}}}\n' for time in range(number, 80_000, 4)))
+        text = """(define-stream-processor p :source (distributed-files "counted/*.json") :time :ts
+          (window (count-window 10) (group-by :k (aggregate :sum (sum :ts)))))"""
+
+        sums = [json.loads(line)["sum"] for line in self.printed(text, "--parallelism", "3")]
+
+        self.assertEqual(sums, [100 * number + 45 for number in range(8_000)])
 
     def test_an_ordered_stage_sorts_more_than_its_memory(self):
         padding = "x" * 400

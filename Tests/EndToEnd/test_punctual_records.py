@@ -101,6 +101,41 @@ class OrderedOutput(topic_streams.WithTopics):
         onward = '(define-stream-processor onward :source (distributed-queue "q") :sink (kafka-topic "clean") (filter :ts))'
         self.check_backlog(COPY.format('(distributed-queue "q")') + onward + "(submit-job copy) (submit-job onward)", count=400)
 
+    def test_a_queue_receives_the_appended_rows_of_a_query_with_state_in_order(self):
+        flow = """(define-dataflow copy (source raw (kafka-topic "raw") :time :ts) (flow once raw (distinct :n))
+          (sink once (distributed-queue "q")))"""
+        onward = '(define-stream-processor onward :source (distributed-queue "q") :sink (kafka-topic "clean") (filter :ts))'
+        self.check_backlog(flow + onward + "(submit-job copy) (submit-job onward)", "--drain", count=400)
+
+    def join_hours(self):
+        """Starts a left join of a topic with itself over an hour, and a copy of that topic."""
+        self.create(raw=1, joined=1, clean=1)
+        text = table("raw", "n INT, paid BOOLEAN, ts BIGINT, t AS to_timestamp_ltz(ts, 3), WATERMARK FOR t AS t")
+        text += table("joined", "n INT, t TIMESTAMPTZ") + table("clean", "n INT, t TIMESTAMPTZ")
+        text += """INSERT INTO joined SELECT a.n, a.t FROM (FROM raw WHERE NOT paid) a LEFT JOIN (FROM raw WHERE paid) b
+          ON a.n = b.n AND b.t BETWEEN a.t AND a.t + INTERVAL '1 hour'; INSERT INTO clean SELECT n, t FROM raw"""
+        self.start("join", text, "--state", "join", "--parallelism", "2")
+
+    def order(self, number, minute, is_paid=True):
+        self.send("raw", [{"n": number, "paid": paid, "ts": 1_700_000_000_000 + 60_000 * minute} for paid in [False, True][: 1 + is_paid]])
+
+    def test_only_a_join_waits_for_its_unmatched_rows(self):
+        self.join_hours()
+        self.order(1, 0, is_paid=False)
+        self.order(2, 30)
+        serving.eventually(lambda: len(self.read("clean")) == 3, "the copy is delivered")
+
+        self.order(3, 70)
+
+        serving.eventually(lambda: len(self.read("joined")) == 3, "the join is delivered")
+        self.assertEqual([row["n"] for row in self.read("joined")], [1, 2, 3])
+
+    def test_a_join_without_unmatched_rows_does_not_wait(self):
+        self.join_hours()
+        for number in 1, 2:
+            self.order(number, 10 * number)
+            serving.eventually(lambda: len(self.read("joined")) == number, "the match is delivered")  # noqa: B023
+
 
 class PunctualRecords(topic_streams.WithTopics):
     def count(self, topic, is_pattern=False, sql_options=""):

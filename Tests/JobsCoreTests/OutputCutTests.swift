@@ -47,6 +47,17 @@ import Testing
         )
     }
 
+    @Test func `output also waits for the interval of an outer join`() {
+        var cut = OutputCut(unmatchedDelay: 600_000)
+        cut.noteOutput(newest: 10_000, now: 0)
+
+        let decisions = [0, 719_000, 720_000].map {
+            cut.decide(InputFrontier(earliestOutput: 0), barriers: $0...$0, keptBytes: 1)
+        }
+
+        #expect(decisions == [.deliver(through: 2_000), .deliver(through: 2_000), .deliverOutOfOrder])
+    }
+
     @Test func `the kept output has a size limit`() {
         var cut = self.live()
 

@@ -216,7 +216,6 @@ private final class ModelRun {
                     ? $0.key.bytes.lexicographicallyPrecedes($1.key.bytes)
                     : ($0.time, $0.key.hash) < ($1.time, $1.key.hash)
             }
-            try self.check(store.firstTimerTime() == timers.first?.time, "first timer")
             let due = timers.filter { $0.time <= time }
             for index in 0..<min(limit, due.count + 1) {
                 let timer = try store.popTimer(through: time).map {

@@ -16,6 +16,7 @@ public func fuzzRows(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     readRows(input, blockBytes: 8 * (Int(options[0]) + 1), form: RecordBatch.Form(rawValue: options[1] % 3) ?? .value)
     readSpillFile(input, damagedAt: Int(options[0]) + 256 * Int(options[1]), with: options[2])
     readRecords(input)
+    readBlocks(input)
     precondition(CompiledStream.recoded(partialMatches: input) ?? input == input, "a partial match has changed")
     return 0
 }

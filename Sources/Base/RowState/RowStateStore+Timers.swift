@@ -51,9 +51,6 @@ extension RowStateStore {
         return (Self.time(of: page.lead(ofRun: 0)), spot)
     }
 
-    /// Returns the time of the earliest timer.
-    package func firstTimerTime() throws(RowStateError) -> Int64? { try self.first(of: self.timers)?.time }
-
     /// Removes and returns the earliest timer if its time is at most `time`.
     ///
     /// Ties are ordered by hash and key. The key is valid until the next call to this method, and may be passed to the

@@ -94,7 +94,8 @@ extension ProcessOperation {
     fileprivate var expires: Bool {
         switch self {
         case .pass, .process(_, _, nil), .join: false
-        case .deduplicate, .process, .pattern: true
+        case .deduplicate, .process: true
+        case .pattern(let pattern): !pattern.endsWithAbsence
         }
     }
 
@@ -193,7 +194,7 @@ extension CompiledStream {
     private static let clockTimerShare: Int = 4
 
     /// The same ratio for the records that wait to be sorted.
-    private static let sorterShare: Int = 2
+    static let sorterShare: Int = 2
 
     /// Creates a keyed stage.
     ///
@@ -229,7 +230,11 @@ extension CompiledStream {
         var sorter: RecordSorter?
         if let stores, operation.keepsState {
             let budget: Int = self.stateBytesLimit / Self.sorterShare
-            sorter = RecordSorter(sortsByTime: keyed.operation.isOrdered, budgetBytes: budget, makeStore: stores)
+            sorter = RecordSorter(
+                by: keyed.operation.isOrdered ? .eventTime : .position,
+                budgetBytes: budget,
+                makeStore: stores
+            )
         }
         return ProcessStage(
             operation,
@@ -329,6 +334,7 @@ extension CompiledStream {
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),
             function: compiled.map,
+            edge: edge,
             probe: compiled.probe,
             messages: options,
             policy: self.policy,

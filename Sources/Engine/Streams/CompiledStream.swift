@@ -328,7 +328,7 @@ package final class CompiledStream: Sendable {
         form: OutputForm,
         spill: (any SpillStore)? = nil,
         cold: (any ColdTier)? = nil,
-        corrections: (stores: BlockStoreFactory, consumers: ResultConsumers)? = nil
+        corrections: (stores: BlockStoreFactory, consumers: [ResultConsumer])? = nil
     ) -> WindowStage {
         let definition = self.plan.definition
         let stage = stage ?? self.stageCount - 1
@@ -370,6 +370,7 @@ package final class CompiledStream: Sendable {
                     WindowCorrections(history: $0, consumers: consumers, range: self.graph.stages[stage].range)
                 }
             },
+            waiting: self.makeWaitingInput(ofWindow: stage, corrections?.stores),
             routing: self.routing,
             subtask: subtask
         )

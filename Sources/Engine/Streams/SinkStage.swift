@@ -8,6 +8,7 @@ internal import JobPlan
 package struct SinkStage: ~Copyable {
     private var machine: Machine<SinkHost>
     private let function: FunctionIndex
+    private let edge: Int32
     private let policy: RecordPolicy
     private let name: String
     private let deadLetters: OutputBlock?
@@ -24,6 +25,7 @@ package struct SinkStage: ~Copyable {
     init(
         machine: consuming Machine<SinkHost>,
         function: FunctionIndex,
+        edge: Int,
         probe: ProbeFunctions,
         messages: MessageOptions,
         policy: RecordPolicy,
@@ -32,7 +34,7 @@ package struct SinkStage: ~Copyable {
     ) {
         self.deadLetters = deadLetters
         self.machine = machine
-        self.function = function
+        (self.function, self.edge) = (function, Int32(edge))
         self.probe = RecordProbe(probe)
         (self.usesSource, self.writesTombstones) = (messages.usesSource, messages.tombstones != .skip)
         self.policy = policy
@@ -40,6 +42,11 @@ package struct SinkStage: ~Copyable {
     }
 
     package mutating func setNotes(_ notes: FunctionNotes?) { self.machine.notes = notes }
+
+    /// Makes the stage append its values to `records`, instead of formatting them.
+    mutating func divert(to records: EmittedRecords, notes: FunctionNotes?) {
+        (self.machine.host.diverted, self.machine.notes) = (records, notes)
+    }
 
     /// The pending records for the sink.
     package var output: OutputBlock { self.machine.host.output }
@@ -52,7 +59,7 @@ package struct SinkStage: ~Copyable {
     package mutating func write(_ records: EmittedRecords) throws(EngineError) {
         self.probe.refill(afterRecords: records.count)
         self.receivedCount += records.count
-        for index in 0..<records.count {
+        for index in 0..<records.count where records.isTaken(index, by: self.edge) {
             self.machine.beginRecord()
             let mark = self.output.count
             let record: Value
@@ -140,6 +147,7 @@ struct SinkHost: ~Copyable, RecordHost {
     /// The pane of a correction, which is written as a header if the sink is a topic.
     var pane: Int64 = 0
     private let marksCorrections: Bool
+    var diverted: EmittedRecords?
 
     /// The record's key in the preceding keyed stage.
     ///
@@ -163,6 +171,7 @@ struct SinkHost: ~Copyable, RecordHost {
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
+        if let diverted { return (try? diverted.append(value, time: self.time, key: nil)) ?? () }
         do {
             try self.formatter.append(
                 key: key,

@@ -85,7 +85,8 @@ package struct RoutedElement {
 /// |      – |     – | the original record, if it may be late         |
 ///
 /// In a row for a keyed stage, the last field is the ``MessageMetadata`` if the stream's output uses it. Its
-/// states are one value, which may be followed by the i64 time and the u32 rank of a ``MergePosition``.
+/// states are one value, which may be followed by the i64 time and the u32 rank of a ``MergePosition``. In a row for a
+/// count window, the last field is that position.
 struct TimedRow {
     static let headerBytes = 12
 
@@ -112,6 +113,12 @@ struct TimedRow {
         }
         let rank: UInt32 = self.states.littleEndian(UInt32.self, at: start &+ 8)
         return MergePosition(time: self.states.littleEndian(Int64.self, at: start), rank: rank)
+    }
+
+    var windowPosition: MergePosition {
+        guard self.record.count == MergePosition.byteCount else { return MergePosition(time: self.time, rank: 0) }
+        let rank: UInt32 = self.record.littleEndian(UInt32.self, at: 8)
+        return MergePosition(time: self.record.littleEndian(Int64.self, at: 0), rank: rank)
     }
 
     @inline(__always)

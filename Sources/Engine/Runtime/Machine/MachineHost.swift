@@ -203,6 +203,11 @@ extension EvaluationError {
         _ arguments: UnsafeBufferPointer<Value>,
         at range: SourceRange
     ) -> EvaluationError {
+        guard builtin != .incrementJobCounter, !builtin.isLog else {
+            let place: String =
+                "in accumulate, in a query, or in the batch steps of a dataflow, including a lookup side"
+            return EvaluationError(.mistake("\(builtin.name) cannot be used \(place)"), at: range)
+        }
         guard builtin == .param, let name = unsafe arguments.first, name.isText else {
             return EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }

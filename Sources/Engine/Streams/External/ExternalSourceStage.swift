@@ -140,6 +140,8 @@ package final class ExternalSourceStage: SourceStage {
         self.source.firstTime(of: block, split: split, isEarliest: isEarliest)
     }
 
+    package func releaseSplit(_ number: Int) {}
+
     package func endSplit(_ number: Int) throws(EngineError) {
         try self.source.end(number)
         self.input = .block(split: number, position: 0)

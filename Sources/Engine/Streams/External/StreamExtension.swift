@@ -28,6 +28,15 @@ package protocol StreamExtension: Sendable {
     /// Returns whether a stage emits its results when the watermark passes their windows.
     func isWindow(stageNamed name: String) -> Bool
 
+    /// The longest time in milliseconds by which joins output an unmatched row after its event time.
+    var unmatchedDelay: Int64 { get }
+
+    /// Whether a result of any stage is later replaced or retracted.
+    var hasUpdates: Bool { get }
+
+    /// Returns whether a stage can process late rows if it has a ``LateHistory``.
+    func usesHistory(_ stage: Int) -> Bool
+
     /// Returns whether a side output receives each record once, instead of the changes of an updating result.
     func appendsRows(toSide side: Int) -> Bool
 
@@ -51,7 +60,8 @@ package protocol StreamExtension: Sendable {
         _ stage: Int,
         subtask: Int,
         outputs: ExternalOutputs,
-        aggregates: RestoredAggregates
+        aggregates: RestoredAggregates,
+        history: LateHistory?
     ) throws(EngineError) -> any ExternalOperator
 }
 

@@ -54,7 +54,7 @@ package final class LateHistory {
     private var key = ByteBuffer()
     private var entry = ByteBuffer()
 
-    init(bytesLimit: Int, stateBytes: Int, fingerprint: Int64, _ make: @escaping BlockStoreFactory) {
+    package init(bytesLimit: Int, stateBytes: Int, fingerprint: Int64, _ make: @escaping BlockStoreFactory) {
         self.makeStore = { make(Self.pieceName, min(stateBytes / 8, Self.budgetBytesLimit)) }
         (self.store, self.bytesLimit, self.fingerprint) = (self.makeStore(), bytesLimit, fingerprint)
         let share: Int = bytesLimit / CompiledStream.keyGroupCount / 16
@@ -68,20 +68,34 @@ package final class LateHistory {
     /// Returns whether a checkpoint's piece belongs to a history.
     package static func owns(piece: String) -> Bool { piece.hasPrefix(self.pieceName) }
 
-    var metrics: StoreMetrics { self.store.metrics }
-    func shrink() throws(EngineError) { do { try self.store.shrink() } catch { throw .spill(error) } }
+    package var metrics: StoreMetrics { self.store.metrics }
+    package func shrink() throws(EngineError) { do { try self.store.shrink() } catch { throw .spill(error) } }
 
     // MARK: Writing
 
     /// Appends a row, whose payload consists of the bytes that `write` appends.
     @inline(__always)
     func append(_ key: StateKey, time: Int64, _ write: (inout ByteBuffer) -> Void = { _ in }) throws(EngineError) {
-        let group: Int = BlockOwner.group(of: key.words.hash)
+        try self.append(hash: key.words.hash, time: time, key: { key.append(to: &$0) }, write)
+    }
+
+    package func append(_ key: BlockOwner, time: Int64, _ write: (inout ByteBuffer) -> Void) throws(EngineError) {
+        try self.append(hash: key.hash, time: time, key: { $0.append(key.bytes) }, write)
+    }
+
+    @inline(__always)
+    private func append(
+        hash: UInt64,
+        time: Int64,
+        key: (inout ByteBuffer) -> Void,
+        _ write: (inout ByteBuffer) -> Void
+    ) throws(EngineError) {
+        let group: Int = BlockOwner.group(of: hash)
         let block = unsafe self.blocks + group
         let start: Int = unsafe block.pointee.rows.count
         unsafe block.pointee.rows.append(littleEndian: time)
         unsafe block.pointee.rows.append(littleEndian: UInt64(0))
-        unsafe key.append(to: &block.pointee.rows)
+        unsafe key(&block.pointee.rows)
         let middle: Int = unsafe block.pointee.rows.count
         unsafe write(&block.pointee.rows)
         let end: Int = unsafe block.pointee.rows.count
@@ -97,7 +111,7 @@ package final class LateHistory {
         let block = unsafe self.blocks + group
         guard unsafe block.pointee.rows.count > 0 else { return }
         let times: ClosedRange<Int64> = unsafe block.pointee.earliest...block.pointee.latest
-        let sizeClass: Int = (Int64.bitWidth - (times.upperBound - times.lowerBound).leadingZeroBitCount + 1) / 2
+        let sizeClass: Int = (Int64.bitWidth - (times.upperBound &- times.lowerBound).leadingZeroBitCount + 1) / 2
         self.classes |= 1 << sizeClass
         self.sequence += 1
         let entry: Bytes = self.entry(UInt8(sizeClass), times, number: self.sequence)
@@ -135,11 +149,11 @@ package final class LateHistory {
     private static var damage: SpillError { SpillError(.corrupt, "the history of a stage has an invalid entry") }
 
     /// Records that rows with the given times may be missing.
-    func forget(_ times: ClosedRange<Int64>) {
+    package func forget(_ times: ClosedRange<Int64>) {
         self.forgotten = (min(self.forgotten.earliest, times.lowerBound), max(self.forgotten.latest, times.upperBound))
     }
 
-    func hasForgotten(_ times: ClosedRange<Int64>) -> Bool {
+    package func hasForgotten(_ times: ClosedRange<Int64>) -> Bool {
         times.lowerBound <= self.forgotten.latest && times.upperBound >= self.forgotten.earliest
     }
 
@@ -153,13 +167,23 @@ package final class LateHistory {
 
     /// Starts a search for a key's rows, which ends with any call other than ``next()``.
     func find(_ key: StateKey, times: ClosedRange<Int64>) {
-        let group: Int = BlockOwner.group(of: self.owner(key).hash)
+        self.startSearch(hash: self.owner(key).hash, times)
+    }
+
+    package func find(_ key: BlockOwner, times: ClosedRange<Int64>) {
+        self.key.removeAll()
+        self.key.append(key.bytes)
+        self.startSearch(hash: key.hash, times)
+    }
+
+    private func startSearch(hash: UInt64, _ times: ClosedRange<Int64>) {
+        let group: Int = BlockOwner.group(of: hash)
         let open = StateReader(unsafe self.blocks[group].rows.bytes)
         self.search = Search(group: group, times: times, classes: self.classes, rows: open)
     }
 
     /// Returns the next row of the search, in no particular order.
-    func next() throws(EngineError) -> (time: Int64, payload: Bytes)? {
+    package func next() throws(EngineError) -> (time: Int64, payload: Bytes)? {
         let (key, times) = (self.key.bytes, self.search.times)
         while true {
             if self.search.rows == nil { self.search.rows = try self.nextBlock() }
@@ -234,12 +258,12 @@ package final class LateHistory {
         try payload.withBytes { value throws(EngineError) in try self.put(self.owner(key), entry, value) }
     }
 
-    /// Returns the last of a key's amended windows that start after the given one.
-    func lastAmendment(of key: StateKey, after window: FiredWindow) throws(EngineError) -> FiredWindow? {
+    /// Returns the last of a key's amended windows that start after the given one and end by a time.
+    func lastAmendment(of key: StateKey, after window: FiredWindow, by end: Int64) throws(EngineError) -> FiredWindow? {
         let start: Int64 = window.start + 1
         self.store.open(self.owner(key), from: self.entry(Self.amendmentClass, start...start, number: .min), to: nil)
         var last: FiredWindow?
-        while let entry = try self.nextEntry()?.entry {
+        while let entry = try self.nextEntry()?.entry, entry.ordered(at: 9) <= end {
             last = FiredWindow(start: entry.ordered(at: 1), end: entry.ordered(at: 9))
         }
         return last
@@ -247,7 +271,7 @@ package final class LateHistory {
 
     // MARK: Checkpoints
 
-    func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
+    package func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
         guard !ReleasedStreams.areRequired else { return [] }
         for group in self.store.groups { try self.close(group) }
         var header = ByteBuffer()
@@ -260,14 +284,14 @@ package final class LateHistory {
         }
     }
 
-    func settle(_ checkpoint: Int64, isStored: Bool) { self.store.settle(checkpoint, isStored: isStored) }
+    package func settle(_ checkpoint: Int64, isStored: Bool) { self.store.settle(checkpoint, isStored: isStored) }
 
-    func restore(_ chunk: [UInt8]) throws(EngineError) {
+    package func restore(_ chunk: [UInt8]) throws(EngineError) {
         do { try self.store.restore(chunk) } catch { throw .spill(error) }
     }
 
     /// Ends a restore, and returns false if the checkpoint has no history or one that other code has produced.
-    func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) -> Bool {
+    package func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) -> Bool {
         let headers: [[UInt8]]
         do { headers = try self.store.finishRestoring(keeping: pieces) } catch { throw .spill(error) }
         for header in headers {

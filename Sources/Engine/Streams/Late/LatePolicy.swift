@@ -3,27 +3,6 @@ internal import FluentSyntax
 internal import JobPlan
 internal import Pieces
 
-/// What the consumers of a window stage do with a second result for the same key and window.
-package struct ResultConsumers {
-    package enum Kind: Comparable {
-        /// A topic, in which the latest result for a key and window counts.
-        case topic
-        /// A map or a table, in which the latest result for a key counts.
-        case keyed
-        /// A sink that keeps every result, or a step that could drop the correction.
-        case appending
-        /// Another stage, which would aggregate both results.
-        case stage
-    }
-
-    /// Returns the most restrictive kind.
-    ///
-    /// It is called only for a late record, because it may query a database.
-    let kind: () throws(EngineError) -> Kind
-
-    package init(kind: @escaping () throws(EngineError) -> Kind) { self.kind = kind }
-}
-
 /// The reason why a late record cannot be processed under the default policy.
 enum LateRefusal {
     case appended
@@ -48,7 +27,7 @@ enum LateRefusal {
 
     private var cause: String {
         switch self {
-        case .appended: "the result that it changes has gone through a filter or to a sink that cannot replace it"
+        case .appended: "the result that it changes has gone to a sink that cannot replace it"
         case .aggregated: "the result that it changes has been processed by a later stage"
         case .retracted: "the result that has been written would have to be deleted"
         case .sessions: "it would extend or merge sessions that have closed"
@@ -60,16 +39,16 @@ enum LateRefusal {
 
     private var remedy: String {
         switch self {
-        case .appended, .retracted: "put (pane) in the result and handle corrections in its readers, "
+        case .appended: "put (pane) in the result and handle corrections in its readers, "
         case .forgotten: "increase :history to keep more in future, "
-        case .aggregated, .sessions, .tooLarge, .disordered: ""
+        case .aggregated, .retracted, .sessions, .tooLarge, .disordered: ""
         }
     }
 }
 
 extension CompiledStream {
     /// Creates the history of a stage, unless the program has chosen a policy or none of the records can be late.
-    func makeHistory(of stage: Int, _ make: BlockStoreFactory?) -> LateHistory? {
+    package func makeHistory(of stage: Int, _ make: BlockStoreFactory?) -> LateHistory? {
         guard let make, self.keepsHistory(stage), let id = self.operatorID(of: stage) else { return nil }
         let storeCount: Int = self.parallelism * self.graph.stages.indices.count(where: self.keepsHistory)
         let prints: [String: [String: UInt64]] = self.plan.fingerprints
@@ -87,7 +66,10 @@ extension CompiledStream {
     }
 
     private func keepsHistory(_ stage: Int) -> Bool {
-        self.graph.stages[stage].dependsOnLateness && self.protectsLateRecords(in: stage)
+        let remembers: Bool =
+            self.graph.stages[stage].external == nil
+            ? self.graph.stages[stage].dependsOnLateness : self.external?.usesHistory(stage) == true
+        return remembers && self.protectsLateRecords(in: stage)
     }
 
     /// Returns whether a record can reach a stage late, and the program has not chosen to drop it.

@@ -8,7 +8,7 @@ internal import WireFormat
 /// of a session. The time of a row is the start of its slice, or the end of its session.
 struct WindowCorrections {
     let history: LateHistory
-    let consumers: ResultConsumers
+    let consumers: [ResultConsumer]
     let range: SourceRange
 }
 
@@ -29,13 +29,19 @@ extension WindowStage {
         guard let history = self.corrections?.history else { return }
         while let box = try self.sliced.takeClosedTable() {
             for set in box.box.table.distincts { set.warm() }
-            var cursor = TableCursor()
-            while let row = box.box.table.next(&cursor) {
-                try history.append(unsafe StateKey(row.key, longKey: row.longKey), time: box.start) { buffer in
-                    buffer.append(littleEndian: Int64(0))
-                    unsafe box.box.table.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
+            var failure: EngineError?
+            box.box.table.forEachRowFetched { row in
+                guard failure == nil else { return }
+                do throws(EngineError) {
+                    try history.append(unsafe StateKey(row.key, longKey: row.longKey), time: box.start) { buffer in
+                        buffer.append(littleEndian: Int64(0))
+                        unsafe box.box.table.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
+                    }
+                } catch {
+                    failure = error
                 }
             }
+            if let failure { throw failure }
         }
     }
 
@@ -49,8 +55,9 @@ extension WindowStage {
         }
     }
 
-    /// Ends the restore of the history, which is converted if the aggregates have changed.
-    package mutating func finishRestoringHistory(keeping pieces: [StatePiece]) throws(EngineError) {
+    /// Ends the restore of the waiting records, and of the history, which is converted if the aggregates have changed.
+    package mutating func finishRestoringBlocks(keeping pieces: [StatePiece]) throws(EngineError) {
+        try self.waiting.sorter?.finishRestoring(keeping: pieces)
         guard let history = self.corrections?.history else { return }
         if self.conversion?.replacesAggregate == true {
             history.removeAll()
@@ -183,9 +190,12 @@ extension WindowStage {
         with late: LateRecord,
         _ corrections: WindowCorrections
     ) throws(EngineError) -> Bool {
-        let (mark, consumers) = (self.emitter.mark, try corrections.consumers.kind())
+        let mark: WindowEmitter.Mark = self.emitter.mark
+        var refusal: LateRefusal?
+        // The window whose result each consumer has received last, if that consumer is a table.
+        var inTables: [FiredWindow?] = corrections.consumers.map { _ in nil }
         var amendments: [(window: FiredWindow, payload: [UInt8])] = []
-        for result in results {
+        for result in results where refusal == nil {
             let old: SliceBox? = result.parts.isEmpty ? nil : try self.merged(result.parts, of: late.key)
             let new: SliceBox = try self.merged(result.parts + [late.states.array], of: late.key)
             let window = FiredWindow(start: result.window.start, end: result.window.end, pane: result.window.pane + 1)
@@ -193,8 +203,8 @@ extension WindowStage {
             payload.append(littleEndian: window.pane)
             unsafe new.table.encode(new.table.states(of: late.key.words, longKey: late.key.longKey), into: &payload)
             amendments.append((window, payload.bytes.array))
-            let isRevised: Bool = self.windows.firesEarly
-            let refusal: LateRefusal? =
+            let (consumers, isRevised) = (corrections.consumers, self.windows.firesEarly)
+            let outcome: WindowEmitter.Outcome =
                 corrections.history.fits(payload.bytes.array, of: late.key)
                 ? try self.emitter.correct(
                     late.key,
@@ -204,37 +214,64 @@ extension WindowStage {
                     for: consumers,
                     isRevised: isRevised
                 )
-                : .tooLarge
-            guard let refusal else { continue }
+                : .refused(.tooLarge)
+            switch outcome {
+            case .written(let tables): for table in tables { inTables[table] = window }
+            case .refused(let reason): refusal = reason
+            }
+        }
+        for case (let table, let window?) in zip(corrections.consumers, inTables) where refusal == nil {
+            refusal = try self.repeatNewestResult(of: late.key, after: window, for: table, corrections.history)
+        }
+        if let refusal {
             self.emitter.discard(since: mark)
             return try self.refuse(late, refusal, corrections)
         }
         for (window, payload) in amendments { try corrections.history.amend(late.key, in: window, to: payload) }
-        if consumers == .keyed, self.emitter.hasResults(since: mark), let last = results.last,
-            let newest = try self.newestResult(of: late.key, after: last.window, corrections.history)
-        {
-            try self.emitter.repeatResult(late.key, of: try self.merged(newest.parts, of: late.key), in: newest.window)
-        }
         return true
     }
 
-    /// Returns a key's last result if it is later than the given window.
+    /// The number of later results that are examined for one that has reached a table.
+    private static var filteredResultsLimit: Int { 1_000 }
+
+    /// Restores a table's row for a key if a later window than the corrected one has written it.
+    private mutating func repeatNewestResult(
+        of key: StateKey,
+        after window: FiredWindow,
+        for table: ResultConsumer,
+        _ history: LateHistory
+    ) throws(EngineError) -> LateRefusal? {
+        var end: Int64 = .max
+        for _ in 0..<Self.filteredResultsLimit {
+            guard let newest = try self.newestResult(of: key, after: window, by: end, history) else {
+                return nil
+            }
+            let states: SliceBox = try self.merged(newest.parts, of: key)
+            if try self.emitter.repeatResult(key, of: states, in: newest.window, for: table) { return nil }
+            end = newest.window.end - 1
+        }
+        return .appended
+    }
+
+    /// Returns a key's last result that is later than the given window, and ends by the given time.
     private mutating func newestResult(
         of key: StateKey,
         after window: FiredWindow,
+        by limit: Int64,
         _ history: LateHistory
     ) throws(EngineError) -> ClosedResult? {
+        guard limit > window.end else { return nil }
         guard !self.isKeyed else {
-            let later: [ClosedResult] = try self.sessions(of: key, ending: (window.end + 1)...Int64.max, history)
+            let later: [ClosedResult] = try self.sessions(of: key, ending: (window.end + 1)...limit, history)
             return later.max { $0.window.end < $1.window.end }
         }
         let grid: SliceGrid = self.sliced.grid
-        let fired: Int64 = grid.lastWindowEnd(by: self.sliced.firedEnd)
+        let fired: Int64 = grid.lastWindowEnd(by: min(self.sliced.firedEnd, limit))
         guard fired > window.end else { return nil }
         var start: Int64? = try self.sliced.states(of: key, in: window.start...(fired - 1)).last?.start
         history.find(key, times: window.start...(fired - 1))
         while let row = try history.next() { start = max(start ?? row.time, row.time) }
-        let amended: Int64 = try history.lastAmendment(of: key, after: window)?.end ?? .min
+        let amended: Int64 = try history.lastAmendment(of: key, after: window, by: fired)?.end ?? .min
         let end: Int64 = max(amended, start.map { min(grid.lastWindowEnd(holding: $0), fired) } ?? .min)
         guard end > window.end else { return nil }
         return try self.results(of: key, ending: [end], history)?.first

@@ -18,6 +18,9 @@ package protocol SourceStage: AnyObject {
     func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?, isEarliest: Bool) -> Int64?
     func endSplit(_ number: Int) throws(EngineError)
 
+    /// Frees the memory of a split that will be opened again at the start of a line.
+    func releaseSplit(_ number: Int)
+
     func begin(_ block: SourceBlock, of split: Split, number: Int) throws(EngineError)
     func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) throws(EngineError)
     func step() throws(EngineError) -> Bool
@@ -54,7 +57,7 @@ package final class MapSourceStage: SourceStage {
     }
 
     package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
-        self.stage.addSplit(named: name, latest: latest, origin: origin, isOfMessages: isOfMessages)
+        self.stage.addSplit(named: name, latest: latest, origin: origin)
     }
     package func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
         self.stage.replaceSplit(number, named: name, latest: latest, origin: origin)
@@ -69,6 +72,7 @@ package final class MapSourceStage: SourceStage {
         self.stage.firstTime(of: block, split: split, origin: origin, isEarliest: isEarliest)
     }
     package func endSplit(_ number: Int) throws(EngineError) { try self.stage.endSplit(number) }
+    package func releaseSplit(_ number: Int) { self.stage.releaseSplit(number) }
 
     package func begin(_ block: SourceBlock, of split: Split, number: Int) {
         self.stage.begin(block, of: split, number: number)

@@ -13,8 +13,8 @@ extension RecordBatch {
     /// Returns a compact copy if most of the batch's capacity is unused, and the batch itself otherwise.
     ///
     /// This saves memory when there are many time slices with few records each.
-    func fitted() -> RecordBatch {
-        guard self.count < self.capacity / 8, self.count >= Self.headerBytes else { return self }
+    func fitted(ratio: Int = 8) -> RecordBatch {
+        guard self.count < self.capacity / ratio, self.count >= Self.headerBytes else { return self }
         let small = RecordBatch(form: self.form, capacity: self.count)
         unsafe small.base.copyMemory(from: self.base, byteCount: self.count)
         do {
@@ -30,7 +30,7 @@ extension StreamMapStage {
     /// Starts processing a block of messages, which must remain unchanged until ``step()`` returns false.
     ///
     /// `numbers` maps each of the reader's splits to the index returned by
-    /// ``addSplit(named:latest:origin:isOfMessages:)``.
+    /// ``addSplit(named:latest:origin:)``.
     package mutating func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
         self.context.beginBlock(of: reader, numbers: numbers)
         self.input = .messages(messages, next: 0)

@@ -134,7 +134,12 @@ extension StreamMapStage {
         self.buffer.append(littleEndian: UInt32(0))
         unsafe self.scratch.table.encode(states, into: &self.buffer)
         self.buffer.replace(at: 8, littleEndian: UInt32(self.buffer.count - TimedRow.headerBytes))
-        if let record { self.buffer.append(record) }
+        if self.functions.sendsPositions {
+            self.buffer.append(littleEndian: self.position.time)
+            self.buffer.append(littleEndian: self.position.rank)
+        } else if let record {
+            self.buffer.append(record)
+        }
         // A late record must not overtake earlier data for its key.
         if self.openForm != .timed { self.flushRows(as: .timed) }
         unsafe self.append(key, longKey)

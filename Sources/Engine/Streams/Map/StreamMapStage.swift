@@ -17,6 +17,7 @@ package struct StreamMapStage: ~Copyable {
     let policy: RecordPolicy
     let windows: StreamWindows
     private(set) var decoders: [SplitDecoder] = []
+    private var splitPlaces: [SplitPlace?] = []
 
     /// The decoder for message-based splits, whose records arrive one at a time.
     let messageDecoder: SplitDecoder
@@ -101,24 +102,27 @@ package struct StreamMapStage: ~Copyable {
 
     /// Adds a split and returns its index.
     ///
-    /// `latest` is the highest event time observed in the split, or the first time expected from it. `isOfMessages` is
-    /// true if its records arrive as individual messages. Such splits share one decoder, because they can be very
-    /// numerous.
-    package mutating func addSplit(
-        named name: String,
-        latest: Int64,
-        origin: SplitOrigin? = nil,
-        isOfMessages: Bool = false
-    ) -> Int {
+    /// `latest` is the highest event time observed in the split, or the first time expected from it. Splits can be
+    /// very numerous, so those of messages share one decoder, and a file has its own only while it is being read.
+    package mutating func addSplit(named name: String, latest: Int64, origin: SplitOrigin? = nil) -> Int {
         self.splitNames.append(name)
         self.splitRanks.append(origin?.rank ?? 0)
         self.context.addSplit(origin)
-        let warnings = self.machine.workspace.limits.warnings
-        self.decoders.append(
-            isOfMessages ? self.messageDecoder : SplitDecoder(self.decode, place: origin?.place, warnings: warnings)
-        )
+        self.splitPlaces.append(origin?.place)
+        self.decoders.append(self.messageDecoder)
         return self.clock.addSplit(latest: latest)
     }
+
+    private mutating func ownDecoder(of split: Int) -> SplitDecoder {
+        if self.decoders[split] === self.messageDecoder {
+            let warnings = self.machine.workspace.limits.warnings
+            self.decoders[split] = SplitDecoder(self.decode, place: self.splitPlaces[split], warnings: warnings)
+        }
+        return self.decoders[split]
+    }
+
+    /// Frees the decoder of a split that has ended, or that will be opened again at the start of a line.
+    package mutating func releaseSplit(_ number: Int) { self.decoders[number] = self.messageDecoder }
 
     mutating func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
         self.splitNames[number] = name
@@ -130,7 +134,7 @@ package struct StreamMapStage: ~Copyable {
 
     /// Skips a split's records before the given position, because they have already been read.
     package mutating func skipRecords(before position: Int64, of split: Int) {
-        self.decoders[split].firstOffset = position
+        if position > 0 { self.ownDecoder(of: split).firstOffset = position }
     }
 
     /// Returns the split's resume position, which is one byte after the start of the last processed record.
@@ -162,7 +166,7 @@ package struct StreamMapStage: ~Copyable {
     /// The block must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ block: SourceBlock, of split: Split, number: Int) {
         self.context.beginBlock(of: number)
-        self.decoders[number].decoder.begin(block, of: split)
+        self.ownDecoder(of: number).decoder.begin(block, of: split)
         self.input = .block(split: number)
     }
 
@@ -196,12 +200,13 @@ package struct StreamMapStage: ~Copyable {
     /// Finishes a split after its last block has been processed.
     package mutating func endSplit(_ number: Int) throws(EngineError) {
         self.context.beginBlock(of: number)
-        self.decoders[number].decoder.endResource()
+        self.ownDecoder(of: number).decoder.endResource()
         self.input = .block(split: number)
         while try self.nextRecord() {}
         self.takePairs()
         self.input = .none
         self.clock.finish(number)
+        self.releaseSplit(number)
     }
 
     /// Processes the record that the block's decoder has already decoded.
@@ -233,6 +238,8 @@ package struct StreamMapStage: ~Copyable {
 
     /// Processes a record that a keyed stage emitted.
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
+        // Only a sink takes records that the other edges do not.
+        guard records.isTaken(index, by: -1) else { return true }
         let time = records.time(index)
         self.position = records.position(index)
         if let metadata = records.metadata(index), try self.takeTombstone(metadata, time: time) { return true }

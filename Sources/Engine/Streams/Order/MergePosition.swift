@@ -15,10 +15,18 @@ package struct MergePosition: Hashable, Comparable, Sendable {
 
     package init(time: Int64, rank: UInt32) { (self.time, self.rank) = (time, rank) }
 
+    /// Creates the last position that a watermark has passed.
+    init(passedBy watermark: Int64) {
+        self = watermark == WatermarkTracker.none ? .first : MergePosition(time: watermark, rank: Self.rankLimit)
+    }
+
     /// Returns the rank of a split of the source with the given index.
     package static func rank(ofSplit split: Int, part: Int) -> UInt32 {
         UInt32(min(part, 0xFF) << 22 | min(split, (1 << 22) - 1))
     }
+
+    /// The number of the split within its source.
+    var split: Int { Int(self.rank & (1 << 22 - 1)) }
 
     @inline(__always)
     package static func < (left: Self, right: Self) -> Bool {

@@ -1,6 +1,6 @@
 package import WireFormat
 
-/// The input of a keyed stage that has arrived but is not due yet.
+/// The input of a stage that has arrived but is not due yet.
 struct WaitingInput {
     /// The sorter, or nil if the stage has no state in which records could wait.
     let sorter: RecordSorter?
@@ -62,8 +62,7 @@ extension ProcessStage where Store: ~Copyable {
     /// Makes the next waiting records current, or applies the watermark after them, and returns false if neither is due.
     mutating func releaseSome() throws(EngineError) -> Bool {
         if let batch = self.waiting.received.take() { try self.waiting.sorter?.add(batch) }
-        let passed = MergePosition(time: max(self.waiting.watermark, self.watermark), rank: MergePosition.rankLimit)
-        let due: MergePosition = passed.time == WatermarkTracker.none ? .first : passed
+        let due = MergePosition(passedBy: max(self.waiting.watermark, self.watermark))
         // A long release must not accumulate the states that have expired.
         if self.settings.isOrdered, self.watermark != WatermarkTracker.none, self.waiting.watermark > self.watermark,
             try self.dropSome()

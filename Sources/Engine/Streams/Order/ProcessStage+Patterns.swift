@@ -13,7 +13,12 @@ extension ProcessStage where Store: ~Copyable {
         of key: StateKey,
         _ pattern: borrowing CompiledPattern
     ) throws(EngineError) {
-        let stored: StoredState? = try self.beginMatching(key, at: time, stepCount: pattern.steps.count)
+        var stored: StoredState? = try self.beginMatching(key, at: time, stepCount: pattern.steps.count)
+        // The timer of a match is too late if the program has shortened the time limit since.
+        if pattern.endsWithAbsence, let first = self.matches.all.first, first.start + pattern.within < time {
+            try self.expire(key, at: time - 1, pattern)
+            stored = try self.beginMatching(key, at: time, stepCount: pattern.steps.count)
+        }
         self.machine.host.metadata = metadata
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
         do throws(EvaluationError) {
@@ -31,9 +36,9 @@ extension ProcessStage where Store: ~Copyable {
     }
 
     /// Emits the matches whose absence has lasted until the time limit, and removes those that have expired.
-    mutating func expire(_ timer: KeyedTimer, _ pattern: borrowing CompiledPattern) throws(EngineError) {
-        let (key, start) = (timer.key, timer.time - pattern.within)
-        let stored: StoredState? = try self.beginMatching(key, at: timer.time, stepCount: pattern.steps.count)
+    mutating func expire(_ key: StateKey, at time: Int64, _ pattern: borrowing CompiledPattern) throws(EngineError) {
+        let start: Int64 = time - pattern.within
+        let stored: StoredState? = try self.beginMatching(key, at: time, stepCount: pattern.steps.count)
         self.machine.host.metadata = nil
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
         do throws(EvaluationError) {
@@ -43,13 +48,12 @@ extension ProcessStage where Store: ~Copyable {
                 try self.machine.host.emit(key: .nil, value: try self.value(of: best, nil, pattern))
             }
         } catch {
-            try self.reject(key, error, mark, at: timer.time, [])
+            try self.reject(key, error, mark, at: time, [])
         }
         self.matches.all.removeAll { $0.start <= start }
         if let first = self.matches.all.first { self.store.addTimer(at: first.start + pattern.within, of: key) }
         // The state has only become smaller.
-        try? self.saveMatches(of: key, stored, at: stored?.writtenAt ?? timer.time, nil, pattern)
-        self.store.removeTimer(at: timer.time, of: key)
+        try? self.saveMatches(of: key, stored, at: stored?.writtenAt ?? time, nil, pattern)
     }
 
     private mutating func beginMatching(

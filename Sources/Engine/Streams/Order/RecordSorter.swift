@@ -1,7 +1,7 @@
 internal import MemoryShare
-internal import WireFormat
+package import WireFormat
 
-/// The records that wait for their turn in a keyed stage, in sorted runs.
+/// The records that wait for their turn in a keyed stage or a count window, in sorted runs.
 ///
 /// A run in memory is a received batch with a sorted index. For a checkpoint, or if memory is full, the runs are merged
 /// into blocks by key group, and a block becomes a run again when its first record is due. A block has the ``Key`` of
@@ -9,7 +9,14 @@ internal import WireFormat
 ///
 /// Source: docs/decisions/0222-stored-input-is-merged-by-event-time.md
 @safe
-final class RecordSorter {
+package final class RecordSorter {
+    package enum Order {
+        case eventTime
+        /// The ``MergePosition`` of the record of a keyed stage, or of a count window.
+        case position
+        case windowPosition
+    }
+
     private struct Key: Comparable {
         let time: Int64
         let rank: UInt64
@@ -60,9 +67,11 @@ final class RecordSorter {
     static let pieceName: String = "waiting"
     private static let rowsPerBatch: Int = 256
 
-    /// Whether records are sorted by their own event times, instead of by their positions.
-    private let sortsByTime: Bool
-    private let budgetBytes: Int
+    /// The number of splits from which their first blocks would fill any budget, and the budget that then applies.
+    private static let manySplits: (count: Int, budgetBytes: Int) = (128, 16 << 20)
+
+    private let order: Order
+    private var budgetBytes: Int
     private let makeStore: BlockStoreFactory
     private var store: (any BlockStore)?
     /// The first key of each key group's blocks, and the least of those.
@@ -75,8 +84,8 @@ final class RecordSorter {
     private var sequence: UInt64 = 0
     private let output = RecordBatch(form: .states, capacity: 64 << 10)
 
-    init(sortsByTime: Bool, budgetBytes: Int, makeStore: @escaping BlockStoreFactory) {
-        (self.sortsByTime, self.budgetBytes, self.makeStore) = (sortsByTime, budgetBytes, makeStore)
+    package init(by order: Order, budgetBytes: Int, makeStore: @escaping BlockStoreFactory) {
+        (self.order, self.budgetBytes, self.makeStore) = (order, budgetBytes, makeStore)
     }
 
     var isEmpty: Bool { self.heap.isEmpty && self.leastStored == nil }
@@ -87,9 +96,9 @@ final class RecordSorter {
 
     // MARK: Runs
 
-    func add(_ received: RecordBatch) throws(EngineError) {
+    package func add(_ received: RecordBatch) throws(EngineError) {
         guard received.rowCount > 0 else { return }
-        let run = Run(received.fitted(), capacity: received.rowCount)
+        let run = Run(received.fitted(ratio: 2), capacity: received.rowCount)
         var (offset, isSorted) = (0, true)
         for index in 0..<received.rowCount {
             let row = unsafe RecordRow(run.rows.base + offset)
@@ -98,12 +107,15 @@ final class RecordSorter {
             do { timed = try TimedRow(row) } catch {
                 throw .corrupt("cannot decode a record of a keyed stage: \(error)")
             }
-            let position: MergePosition = timed.position
+            let position: MergePosition = self.order == .windowPosition ? timed.windowPosition : timed.position
             self.sequence += 1
-            let time: Int64 = self.sortsByTime ? timed.time : position.time
+            let time: Int64 = self.order == .eventTime ? timed.time : position.time
             let key = Key(time: time, rank: UInt64(position.rank), sequence: self.sequence)
             if index > 0, unsafe key < run.entries[index - 1].key { isSorted = false }
             unsafe run.entries.initializeElement(at: index, to: Entry(key: key, row: row))
+        }
+        if unsafe run.entries[0].key.position.split >= Self.manySplits.count, self.order != .eventTime {
+            self.budgetBytes = min(self.budgetBytes, Self.manySplits.budgetBytes)
         }
         var entries = unsafe run.entries
         if !isSorted { unsafe entries.sort { $0.key < $1.key } }
@@ -150,7 +162,7 @@ final class RecordSorter {
     }
 
     /// Removes the next records up to a position, and returns them in a batch that is valid until the next call.
-    func next(through limit: MergePosition) throws(EngineError) -> RecordBatch? {
+    package func next(through limit: MergePosition) throws(EngineError) -> RecordBatch? {
         let output: RecordBatch = self.output
         output.removeAll()
         while output.rowCount < Self.rowsPerBatch {
@@ -265,7 +277,7 @@ final class RecordSorter {
 
     // MARK: Checkpoints
 
-    func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
+    package func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
         if self.isEmpty { self.store = nil }
         try self.spill()
         var header = ByteBuffer()
@@ -276,7 +288,7 @@ final class RecordSorter {
         }
     }
 
-    func settle(_ checkpoint: Int64, isStored: Bool) { self.store?.settle(checkpoint, isStored: isStored) }
+    package func settle(_ checkpoint: Int64, isStored: Bool) { self.store?.settle(checkpoint, isStored: isStored) }
 
     func restore(_ chunk: [UInt8]) throws(EngineError) {
         do { try self.openStore().restore(chunk) } catch { throw .spill(error) }

@@ -14,11 +14,14 @@ package final class EmittedRecords {
         let time: Int64
         let position: MergePosition
         let pane: Int64
+        let edge: Int32
     }
 
     /// The position and the pane of the records that are appended next; see ``CorrectionHeader``.
     var position: MergePosition = .first
     var pane: Int64 = 0
+    /// The only edge that takes the records that are appended next, or -1 if all edges do.
+    var edge: Int32 = -1
 
     private var buffer = ByteBuffer(capacity: 64 << 10)
     private var entries: [Entry] = []
@@ -36,12 +39,23 @@ package final class EmittedRecords {
     package func time(_ index: Int) -> Int64 { self.entries[index].time }
     func position(_ index: Int) -> MergePosition { self.entries[index].position }
     func pane(_ index: Int) -> Int64 { self.entries[index].pane }
+    func isTaken(_ index: Int, by edge: Int32) -> Bool {
+        self.entries[index].edge < 0 || self.entries[index].edge == edge
+    }
 
     @inline(__always)
     private func addEntry(start: Int, keyCount: Int, time: Int64) {
         let count: Int = self.buffer.count - start - keyCount
         self.entries.append(
-            Entry(start: start, keyCount: keyCount, count: count, time: time, position: self.position, pane: self.pane)
+            Entry(
+                start: start,
+                keyCount: keyCount,
+                count: count,
+                time: time,
+                position: self.position,
+                pane: self.pane,
+                edge: self.edge
+            )
         )
     }
 

@@ -272,7 +272,9 @@ extension ProcessStage where Store: ~Copyable {
     /// This subtask must have been the only one to restore these pieces, and must have restored them in full.
     package mutating func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
         try self.waiting.sorter?.finishRestoring(keeping: pieces)
-        _ = try self.history?.finishRestoring(keeping: pieces)
+        if try self.history?.finishRestoring(keeping: pieces) == false, self.watermark != WatermarkTracker.none {
+            self.history?.forget(Int64.min...self.watermark)
+        }
         do {
             if let joinStore = self.joinStore { return try joinStore.finishRestoring(keeping: pieces) }
             for piece in pieces where piece.name == KeyedPieces.name {

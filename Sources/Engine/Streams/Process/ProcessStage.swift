@@ -342,7 +342,8 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 try self.history?.append(timer.key, time: timer.time + 1)
             }
             if case .pattern(let pattern) = self.operation {
-                try self.expire(timer, pattern)
+                try self.expire(timer.key, at: timer.time, pattern)
+                self.store.removeTimer(at: timer.time, of: timer.key)
             } else {
                 try self.fire(timer)
             }
@@ -365,7 +366,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 throw .spill(error)
             }
         case .process(_, _, .some(let ttl)), .deduplicate(_, let ttl): time = self.watermark - ttl + 1
-        case .pattern(let pattern): time = self.watermark - pattern.within
+        case .pattern(let pattern):
+            guard !pattern.endsWithAbsence else { return false }
+            time = self.watermark - pattern.within
         }
         let keyCount = self.store.keyCount
         defer { self.expiredCount += max(0, keyCount - self.store.keyCount) }

@@ -25,18 +25,24 @@ enum ValueSketch {
     }
 
     static func merge(_ other: UnsafePointer<UInt8>, into registers: UnsafeMutablePointer<UInt8>) {
-        for index in 0..<Self.registerCount where unsafe other[index] > registers[index] {
-            unsafe registers[index] = other[index]
-        }
+        for index in 0..<Self.registerCount { unsafe registers[index] = max(registers[index], other[index]) }
     }
 
     static func estimate(_ registers: UnsafePointer<UInt8>) -> Int64 {
         let count = Double(Self.registerCount)
-        var sum = 0.0
-        var zeroCount = 0
-        for index in 0..<Self.registerCount {
-            unsafe sum += exp2(-Double(registers[index]))
-            if unsafe registers[index] == 0 { zeroCount += 1 }
+        var (sum, zeroCount): (Double, Int) = (0, 0)
+        for start in stride(from: 0, to: Self.registerCount, by: 8) {
+            guard unsafe UnsafeRawPointer(registers + start).loadUnaligned(as: UInt64.self) != 0 else {
+                (sum, zeroCount) = (sum + 8, zeroCount &+ 8)
+                continue
+            }
+            var part: Double = 0
+            for index in start..<start &+ 8 {
+                // This is 2 to the power of minus the rank.
+                part += Double(bitPattern: unsafe (1_023 &- UInt64(registers[index])) &<< 52)
+                zeroCount &+= unsafe registers[index] == 0 ? 1 : 0
+            }
+            sum += part
         }
         let raw = 0.7213 / (1 + 1.079 / count) * count * count / sum
         if raw <= 2.5 * count, zeroCount > 0 { return Int64((count * log(count / Double(zeroCount))).rounded()) }

@@ -203,10 +203,6 @@ struct WindowEmitter: ~Copyable {
         )
     }
 
-    func hasResults(since mark: Mark) -> Bool {
-        self.mark.outputCount > mark.outputCount || self.mark.emittedCount > mark.emittedCount
-    }
-
     func discardResults(since mark: Mark) {
         self.machine.host.output.truncate(to: mark.outputCount)
         self.machine.host.emitted?.truncate(to: mark.emittedCount)

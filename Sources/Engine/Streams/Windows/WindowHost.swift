@@ -42,7 +42,6 @@ struct WindowHost: ~Copyable, MachineHost {
         var isRehearsal: Bool = true
         /// The pane with which the results are marked, or 0 if they replace nothing.
         var pane: Int64 = 0
-        var hasReadPane: Bool = false
         /// The calls of `alert` that the earlier call has made.
         var raised: [SourceRange] = []
     }
@@ -146,9 +145,7 @@ struct WindowHost: ~Copyable, MachineHost {
             return .nil
         case .windowStart: return Value(self.window.start)
         case .windowEnd: return Value(self.window.end)
-        case .pane:
-            self.correction?.hasReadPane = true
-            return Value(self.window.pane)
+        case .pane: return Value(self.window.pane)
         default:
             throw EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }

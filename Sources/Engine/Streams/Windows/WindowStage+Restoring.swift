@@ -119,7 +119,7 @@ extension WindowStage {
         for piece in pieces where isShared && isEager(piece.name) {
             try self.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
         }
-        try self.finishRestoringHistory(keeping: isShared ? pieces : [])
+        try self.finishRestoringBlocks(keeping: isShared ? pieces : [])
         guard !slices.isEmpty else { return true }
         for (start, pieces) in slices { self.sliced.beginRestoring(pieces, slice: start) }
         self.restoring = RestoringSlices(state, isShared: isShared)

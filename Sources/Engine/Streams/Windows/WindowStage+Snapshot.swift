@@ -102,16 +102,19 @@ extension WindowStage {
         )
         // A lazy restore reads the counts first, so they precede the slices in the blob.
         let panes = try self.freezePanes(checkpoint, index: &index)
-        var history: [StatePiece] = []
+        var blocks: [StatePiece] = []
         if let closed = self.corrections?.history, self.watermark != WatermarkTracker.end {
-            history = try closed.freeze(checkpoint, firstIndex: index + 1)
+            blocks = try closed.freeze(checkpoint, firstIndex: index + 1)
+            index += 2
+        } else if let sorter = self.waiting.sorter {
+            blocks = try sorter.freeze(checkpoint, firstIndex: index + 1)
             index += 2
         }
         let slices = try self.sliced.freeze(checkpoint) {
             index += 1
             return PieceID(checkpoint: checkpoint, index: index)
         }
-        var pieces = [rest] + panes + history + slices
+        var pieces = [rest] + panes + blocks + slices
         if let stored = self.stored {
             pieces += try stored.freeze(checkpoint, firstIndex: index + 1)
         } else if self.isKeyed {
@@ -128,6 +131,7 @@ extension WindowStage {
         self.settlePanes(checkpoint, isStored: isStored)
         self.stored?.settle(checkpoint, isStored: isStored)
         self.corrections?.history.settle(checkpoint, isStored: isStored)
+        self.waiting.sorter?.settle(checkpoint, isStored: isStored)
         self.pieces.settle(checkpoint, isStored: isStored)
     }
 
@@ -144,6 +148,7 @@ extension WindowStage {
     /// Frees the memory above a limit that has been lowered; the stage must not be firing a window.
     package mutating func shrink() throws(EngineError) {
         try self.corrections?.history.shrink()
+        try self.waiting.sorter?.shrink()
         guard !self.isRestoring else { return }
         guard self.isKeyed else { return try self.sliced.spillIfLarge(isForced: true) }
         if let stored = self.stored { try stored.shrink() } else { try self.spillIfLarge() }
@@ -187,6 +192,7 @@ extension WindowStage {
     /// - Throws: An error if the chunk does not match this layout.
     package mutating func restore(_ chunk: [UInt8], of piece: String) throws(EngineError) {
         if LateHistory.owns(piece: piece) { return try self.corrections?.history.restore(chunk) ?? () }
+        if piece.hasPrefix(RecordSorter.pieceName) { return try self.restore(waiting: chunk) }
         try StateReader.read(chunk, of: "windows") { bytes in
             if let panes = PanePiece.named(piece) { return try self.readPanes(bytes, of: panes) }
             switch piece {

@@ -55,6 +55,7 @@ package struct WindowStage: ~Copyable {
 
     /// The closed windows, or nil if late records are dropped.
     let corrections: WindowCorrections?
+    var waiting: WaitingInput
 
     /// The number of records that are missing from some or all of their windows.
     package private(set) var lateCount = 0
@@ -83,10 +84,11 @@ package struct WindowStage: ~Copyable {
         spill: StateSpill?,
         cold: KeyedSpill?,
         corrections: WindowCorrections?,
+        waiting: WaitingInput,
         routing: Routing,
         subtask: Int
     ) {
-        (self.cold, self.corrections) = (cold, corrections)
+        (self.cold, self.corrections, self.waiting) = (cold, corrections, waiting)
         self.emitter = emitter
         self.windows = windows
         if case .sliced(let grid) = windows.kind {
@@ -123,12 +125,13 @@ package struct WindowStage: ~Copyable {
     /// The size of the windows on disk in bytes.
     package var spilledBytes: Int64 {
         (self.stored?.diskBytes ?? self.sliced.spilledBytes) + (self.corrections?.history.metrics.diskBytes ?? 0)
+            + (self.waiting.sorter?.diskBytes ?? 0)
     }
 
     /// The size of all in-memory tables in bytes.
     package var stateBytes: Int {
         guard self.isKeyed else { return self.sliced.bytes + self.early.bytes + self.gathered.bytes }
-        return self.keyed.bytes + (self.stored?.bytes ?? 0)
+        return self.keyed.bytes + (self.stored?.bytes ?? 0) + (self.waiting.sorter?.memoryBytes ?? 0)
     }
     package var keyCount: Int {
         self.isKeyed ? self.stored?.keyCount ?? self.keyed.keyCount : self.sliced.keyCount
@@ -191,8 +194,7 @@ package struct WindowStage: ~Copyable {
         self.lateCount += merged * (self.lateCount - before) / max(rowCount, 1)
     }
 
-    /// Receives individual records, which may be late.
-    package mutating func receiveTimed(_ batch: RecordBatch) throws(EngineError) {
+    mutating func takeRows(of batch: RecordBatch) throws(EngineError) {
         self.receivedCount += batch.rowCount
         var offset = 0
         while offset < batch.count {
@@ -324,6 +326,7 @@ package struct WindowStage: ~Copyable {
             try self.stepWalk(walk)
             return true
         }
+        if try self.releaseSome() { return true }
         guard self.hasAdvanced else { return false }
         if self.isKeyed { return try self.stepKeyed() }
         if self.firing == nil {

@@ -24,11 +24,14 @@ extension StreamPlan {
         for (index, source) in graph.sources.enumerated() where !source.isExternal {
             if source.time != nil || calls[source.parts].allSatisfy(\.call.hasMessages) { timed.insert(.source(index)) }
         }
-        for (index, stage) in graph.stages.enumerated() where stage.keyed != nil {
+        var counting: Set<Int> = []
+        for (index, stage) in graph.stages.enumerated() {
             let inputs: [Int] = graph.inputs(of: .stage(index))
-            if inputs.allSatisfy({ timed.contains(graph.edges[$0].producer) }) { timed.insert(.stage(index)) }
+            guard inputs.allSatisfy({ timed.contains(graph.edges[$0].producer) }) else { continue }
+            if stage.keyed != nil { timed.insert(.stage(index)) }
+            if case .count = stage.window?.specification { counting.formUnion(inputs) }
         }
-        var edges: Set<Int> = []
+        var edges: Set<Int> = counting
         for (index, stage) in graph.stages.enumerated().reversed() where timed.contains(.stage(index)) {
             let dependsOnOrder: Bool =
                 switch stage.keyed?.operation {

@@ -36,6 +36,9 @@ package struct StreamContext {
     /// Whether only a checkpoint publishes the results, so that an aggregate gains from holding more changes.
     package var hasLargeBuffers = false
 
+    /// The expired rows of a join, or nil if the program has chosen to drop late rows.
+    package var history: (any RowHistory)?
+
     /// How a window reads its aggregates from the checkpoint.
     package var aggregates = RestoredAggregates()
 

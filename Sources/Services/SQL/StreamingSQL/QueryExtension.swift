@@ -56,7 +56,25 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     }
 
     var alignsTicks: Bool {
-        !self.resources.hasCheckpoints && self.lowered.query.stages.contains { $0.edges.contains(where: \.updates) }
+        !self.resources.hasCheckpoints && self.hasUpdates
+    }
+
+    var hasUpdates: Bool { self.lowered.query.stages.contains { $0.edges.contains(where: \.updates) } }
+
+    var unmatchedDelay: Int64 {
+        self.lowered.query.stages.reduce(0) { total, stage in
+            guard case .intervalJoin(let join, _, _, let difference) = stage.operation,
+                join.kind != .inner
+            else { return total }
+            return total + Int64(max(difference.lowerBound.magnitude, difference.upperBound.magnitude) / 1_000)
+        }
+    }
+
+    func usesHistory(_ stage: Int) -> Bool {
+        guard case .intervalJoin(_, _, _, let difference) = self.lowered.query.stages[stage].operation else {
+            return false
+        }
+        return difference != 0...0
     }
 
     var repeatsTicks: Bool { !self.promptStages.isEmpty }
@@ -151,7 +169,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         _ index: Int,
         subtask: Int,
         outputs: ExternalOutputs,
-        aggregates: RestoredAggregates
+        aggregates: RestoredAggregates,
+        history: LateHistory?
     ) throws(EngineError) -> any ExternalOperator {
         try self.errors.catching { () throws(QueryError) in
             let stage = self.lowered.query.stages[index]
@@ -169,10 +188,13 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             (context.withheld, context.skip) = (failures.withheld, failures.skipped?.add)
             (context.hasLargeBuffers, context.aggregates) = (self.view != nil, aggregates)
             context.isPrompt = self.promptStages.contains(index)
+            let expired: StoredRowHistory? = history.map(StoredRowHistory.init)
+            context.history = expired
             return QueryStageOperator(
                 stage,
                 try self.makeOperation(of: index, failures, context),
                 holders: context.holders,
+                history: expired,
                 ports: ports,
                 edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, failures),
                 failures: failures,

@@ -114,9 +114,6 @@ package struct StreamGraph: Sendable {
         /// The parts of source messages that the edge carries, or the options of the sink to which it leads.
         package internal(set) var messages = MessageOptions()
 
-        /// Whether a step of the edge can discard a record.
-        package var canDrop: Bool { self.trace?.steps.contains(where: \.drops) ?? false }
-
         /// The union whose records the edge carries together with other edges, if any.
         package internal(set) var union: Union?
 
@@ -163,12 +160,18 @@ package struct StreamGraph: Sendable {
 
     /// Returns the sources that are upstream of the given operator's output.
     package func origins(of producer: Producer) -> Set<Int> {
-        var reached: Set<Producer> = [producer]
+        let reached: Set<Producer> = self.upstream(of: [producer])
+        return Set(self.sources.indices.filter { reached.contains(.source($0)) })
+    }
+
+    /// Returns the given operators and all that are upstream of them.
+    package func upstream(of producers: [Producer]) -> Set<Producer> {
+        var reached = Set(producers)
         // A stage's incoming edges always precede its outgoing edges in the list.
         for edge in self.edges.reversed() {
             if case .stage(let stage) = edge.consumer, reached.contains(.stage(stage)) { reached.insert(edge.producer) }
         }
-        return Set(self.sources.indices.filter { reached.contains(.source($0)) })
+        return reached
     }
 
     /// Returns the producers whose records reach a stage that satisfies a predicate.

@@ -120,10 +120,6 @@ extension OperatorState {
     }
 
     /// Removes the earliest timer if it is due, and returns its key, which is valid until the next call.
-    func firstTimerTime() throws(QueryError) -> Int64? {
-        do { return try self.store.firstTimerTime() } catch { throw .init(error) }
-    }
-
     func popTimer(through time: Int64) throws(QueryError) -> RowKey? {
         do { return try self.store.popTimer(through: time)?.key } catch { throw .init(error) }
     }

@@ -10,7 +10,8 @@ internal import StreamQuery
 /// For each key, the state has one entry per row that could still match, ordered by side, time and sequence number. The
 /// entry's value is a one-byte matched flag followed by the row. A row expires when the watermark passes the end of its
 /// interval. A row that arrives behind the watermark is joined with the rows that have not expired. It is never output as
-/// unmatched, because its match may have expired.
+/// unmatched, because its match may have expired. With a ``RowHistory``, it is joined with the expired rows too, and is
+/// late only if those are incomplete or one of them has had another result.
 final class IntervalJoinOperator: TimedOperator {
     /// The properties of one input.
     private struct Side {
@@ -30,6 +31,9 @@ final class IntervalJoinOperator: TimedOperator {
         /// Whether the search for a row's matches can stop at the first one.
         let stopsAtMatch: Bool
 
+        /// Whether a stored row without a match will still be output with its own time.
+        var waits: Bool { self.keepsUnmatched || self.stopsAtMatch }
+
         /// A lower bound on the event times of all rows that have arrived.
         var earliest = Int64.max
     }
@@ -43,8 +47,11 @@ final class IntervalJoinOperator: TimedOperator {
         /// Per-row flags that mark rows with a NULL key, and rows that have matched.
         let unmatchable: Buffer?
         let matched: Buffer
+        /// Per-row flags that mark rows for which the history cannot give the right result.
+        let refused: Buffer?
         var row = 0
         var isScanning = false
+        var isInHistory: Bool = false
     }
 
     /// The number of entries and keys that one step visits.
@@ -59,6 +66,8 @@ final class IntervalJoinOperator: TimedOperator {
     private let types: [SQLType]
     private var sides: [Side] = []
     private let residual: RowFilter?
+    private let history: (any RowHistory)?
+    private let unmatchedTimes: UnmatchedTimes
     private let cursor: RowState.RowCursor
     private let (lower, upper) = (EntryKey(), EntryKey())
     private var probe: Probe?
@@ -84,6 +93,8 @@ final class IntervalJoinOperator: TimedOperator {
         self.state = TimedState(context, keyed: self.store)
         self.residual = try join.residual.map { condition throws(QueryError) in try RowFilter([condition]) }
         self.cursor = RowCursor(self.store.store)
+        let length: UInt64 = max(difference.lowerBound.magnitude, difference.upperBound.magnitude)
+        (self.history, self.unmatchedTimes) = (context.history, UnmatchedTimes(self.store, interval: length, context))
         let reversed = Int64(clamping: -Int128(difference.upperBound))...Int64(clamping: -Int128(difference.lowerBound))
         for (index, types) in stage.inputTypes.enumerated() {
             let isLeft = index == 0
@@ -109,15 +120,12 @@ final class IntervalJoinOperator: TimedOperator {
     }
 
     func earliestOutput() throws(QueryError) -> Int64 {
-        guard let reach = self.sides.filter(\.keepsUnmatched).map(\.reach.upperBound).max(),
-            reach <= Self.heldReachLimit,
-            let expiry = try self.store.firstTimerTime()
-        else { return .max }
-        return expiry.clampedSum(-reach).flooredQuotient(1_000)
+        let sides: [Int] = self.sides.indices.filter { self.sides[$0].waits }
+        guard let retained = sides.map(self.firstRetained).min() else { return .max }
+        return try self.unmatchedTimes.earliest(from: retained)?.flooredQuotient(1_000) ?? .max
     }
 
-    /// The longest interval in microseconds for which other output waits, which is below the limit of such a wait.
-    private static let heldReachLimit: Int64 = 90_000_000
+    func flush() throws(QueryError) { try self.unmatchedTimes.flush() }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
         let time = self.sides[input].time
@@ -132,13 +140,16 @@ final class IntervalJoinOperator: TimedOperator {
             rows: rows,
             times: .generated(count: rows.count) { values[$0].clampedSum(time.shift) },
             unmatchable: Column.nulls(inAnyOf: self.sides[input].strictKeys.map { rows.columns[$0] }),
-            matched: Buffer(byteCount: rows.count, isZeroed: true)
+            matched: Buffer(byteCount: rows.count, isZeroed: true),
+            refused: self.history.map { _ in Buffer(byteCount: rows.count, isZeroed: true) }
         )
     }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
         try self.state.finishRestoring(keeping: pieces)
         for side in self.sides.indices { self.sides[side].earliest = .min }
+        guard self.history?.isRestored == false, self.state.watermark != .min else { return }
+        self.history?.forget(Int64.min...self.state.watermark.passedMicrosecond)
     }
 
     /// Returns the earliest event time of a side's rows that have not expired.
@@ -163,9 +174,7 @@ final class IntervalJoinOperator: TimedOperator {
     /// Reads the next candidates from the other side, and outputs the matches among them.
     private func match(_ probe: inout Probe) throws(QueryError) {
         let (side, other) = (self.sides[probe.side], UInt8(1 - probe.side))
-        let (times, matched, unmatchable) = (
-            probe.times.int64s, probe.matched.cells(UInt8.self), probe.unmatchable?.cells(UInt8.self)
-        )
+        let (matched, unmatchable) = (probe.matched.cells(UInt8.self), probe.unmatchable?.cells(UInt8.self))
         let needsEntries = !side.stopsAtMatch
         var (owners, rowStart) = (Selection(capacity: ColumnBatch.rowLimit), 0)
         let firstRetained = self.firstRetained(Int(other))
@@ -176,12 +185,17 @@ final class IntervalJoinOperator: TimedOperator {
         while probe.row < probe.rows.count, !candidates.isFullBatch {
             if !probe.isScanning {
                 self.store.prefetch(side.keys.hashes.values, at: probe.row, count: probe.rows.count)
-                let first = self.lower(other, max(times[probe.row].clampedSum(side.reach.lowerBound), firstRetained))
-                let last = self.upper.after(other, times[probe.row].clampedSum(side.reach.upperBound))
-                self.cursor.start(side.keys.key(probe.row), from: first, to: last)
+                self.startScan(&probe, firstRetained: firstRetained)
                 (probe.isScanning, rowStart) = (true, owners.count)
             }
             let isDone = unmatchable?[probe.row] == 1 || (side.stopsAtMatch && matched[probe.row] == 1)
+            if probe.isInHistory, !isDone {
+                guard let row = try self.nextExpired(&probe) else { continue }
+                if needsEntries { self.entries.append(.empty) }
+                candidates.append(row)
+                owners.push(probe.row)
+                continue
+            }
             guard !isDone, try self.cursor.step() else {
                 (probe.row, probe.isScanning) = (probe.row + 1, false)
                 continue
@@ -205,6 +219,36 @@ final class IntervalJoinOperator: TimedOperator {
         swap(&candidates, &self.found[0])
     }
 
+    @inline(__always) private func startScan(_ probe: inout Probe, firstRetained: Int64) {
+        let (time, other) = (probe.times.int64s[probe.row], UInt8(1 - probe.side))
+        let (key, reach) = (self.sides[probe.side].keys.key(probe.row), self.sides[probe.side].reach)
+        let (first, last) = (time.clampedSum(reach.lowerBound), time.clampedSum(reach.upperBound))
+        // An expired row stays in the store until its timer fires, and then moves to the history.
+        let start: Int64 = self.history == nil ? max(first, firstRetained) : first
+        self.cursor.start(key, from: self.lower(other, start), to: self.upper.after(other, last))
+        probe.isInHistory = false
+        guard first < firstRetained, first <= last, let history else { return }
+        let expired: ClosedRange<Int64> = first...min(last, firstRetained - 1)
+        if history.hasForgotten(expired) { probe.refused?.cells(UInt8.self)[probe.row] = 1 }
+        history.find(key, times: expired)
+        probe.isInHistory = true
+    }
+
+    /// Reads one row of the history, and returns it if it is a candidate.
+    private func nextExpired(_ probe: inout Probe) throws(QueryError) -> Bytes? {
+        guard let row = try self.history?.next() else {
+            probe.isInHistory = false
+            return nil
+        }
+        let other: Int = 1 - probe.side
+        guard row.side == other else { return nil }
+        guard !row.isMatched, self.sides[other].waits else {
+            return row.bytes
+        }
+        probe.refused?.cells(UInt8.self)[probe.row] = 1
+        return nil
+    }
+
     /// Applies the residual condition to candidates.
     ///
     /// `owners` gives the row of the probe batch for each candidate.
@@ -220,7 +264,11 @@ final class IntervalJoinOperator: TimedOperator {
             matched[row] = 1
             guard !self.sides[probe.side].stopsAtMatch, self.entries[pair].count > 0 else { continue }
             let key = self.sides[probe.side].keys.key(row)
-            if try self.recordMatch(key, self.entries[pair], removes: other.stopsAtMatch) { firsts.push(pair) }
+            guard try self.recordMatch(key, self.entries[pair], removes: other.stopsAtMatch) else { continue }
+            firsts.push(pair)
+            if other.waits {
+                try self.unmatchedTimes.add(-1, at: EntryKey.number(0, in: self.entries[pair]), of: key)
+            }
         }
         if !self.sides[0].stopsAtMatch {
             let columns = ColumnBatch(self.join.output.map { pairs.columns[$0] }, count: pairs.count)
@@ -254,12 +302,18 @@ final class IntervalJoinOperator: TimedOperator {
         side.codec.append(probe.rows, to: &self.values)
         let hasExpiredRows = self.sides[1 - probe.side].earliest < self.firstRetained(1 - probe.side)
         for row in 0..<count where !side.stopsAtMatch || matched[row] == 0 {
-            let isLate = times[row] <= passed && (hasExpiredRows || (side.keepsUnmatched && matched[row] == 0))
+            let isLate: Bool =
+                probe.refused.map { $0.cells(UInt8.self)[row] == 1 }
+                ?? (times[row] <= passed && (hasExpiredRows || (side.keepsUnmatched && matched[row] == 0)))
             if isLate { self.state.lateCount += 1 }
             // An anti-join stores a row only to output it as unmatched.
             if isLate, side.stopsAtMatch, side.keepsUnmatched { continue }
             guard unmatchable?[row] != 1, times[row].clampedSum(side.reach.upperBound) > passed else {
                 if matched[row] == 0, !isLate { unmatched.push(row) }
+                if unmatchable?[row] != 1 {
+                    let expired = ExpiredRow(side: tag, isMatched: isLate || matched[row] == 1, bytes: self.values[row])
+                    try self.history?.append(expired, of: side.keys.key(row), time: times[row])
+                }
                 continue
             }
             let (key, encoded) = (side.keys.key(row), self.values[row])
@@ -273,6 +327,9 @@ final class IntervalJoinOperator: TimedOperator {
                 unsafe UnsafeMutableRawBufferPointer(rebasing: value[1...]).copyMemory(from: encoded.raw)
             } catch { throw .init(error) }
             self.state.sequence &+= 1
+            if side.waits, matched[row] == 0, !isLate || side.stopsAtMatch {
+                try self.unmatchedTimes.add(1, at: times[row], of: key)
+            }
         }
         if self.discardsUnmatched(probe.side) { self.state.unmatchedCount += unmatched.count }
         if side.keepsUnmatched { self.emit(probe.rows.keeping(unmatched), side: probe.side, isMatched: false) }
@@ -309,8 +366,11 @@ final class IntervalJoinOperator: TimedOperator {
             let value = self.cursor.valueBytes
             guard value.count > 0 else { throw .damagedState }
             if value[0] == 0, self.discardsUnmatched(index) { self.state.unmatchedCount += 1 }
-            if self.sides[index].keepsUnmatched, value[0] == 0 { self.found[index].append(value.dropFirst(1)) }
+            let row = ExpiredRow(side: UInt8(index), isMatched: value[0] != 0, bytes: value.dropFirst(1))
+            if self.sides[index].keepsUnmatched, !row.isMatched { self.found[index].append(row.bytes) }
+            if self.state.watermark != .max { try self.history?.append(row, of: key, time: time) }
             do { try self.cursor.remove() } catch { throw .init(error) }
+            if self.sides[index].waits, !row.isMatched { try self.unmatchedTimes.add(-1, at: time, of: key) }
         }
         for side in 0..<2 where !self.found[side].isEmpty {
             self.emit(try self.sides[side].codec.decode(self.found[side]), side: side, isMatched: false)

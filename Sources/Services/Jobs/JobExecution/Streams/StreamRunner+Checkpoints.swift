@@ -77,7 +77,7 @@ extension StreamRunner {
         Failpoint.partsCollected.reach()
         self.job.state.withLock { $0.spans.go("write state", checkpoint: number) }
         var draft = self.draft(parts, self.ledger.outputs(of: number), number)
-        draft.arrange = self.arrangement(of: Array(parts.values))
+        draft.arrange = self.arrangement(of: parts)
         self.addViewInput(to: &draft.manifest)
         self.forgetExpiredSplits(of: draft.manifest)
         self.moveSettledSplits(of: &draft)
@@ -161,7 +161,7 @@ extension StreamRunner {
         var draft = self.draft([StreamSubtaskID(.source, 0): part], outputs, number)
         defer { self.witness?.close() }
         do {
-            try self.arrangement(of: [])(&draft.manifest)
+            try self.arrangement(of: [:])(&draft.manifest)
             try self.job.members?.write([], known: [], to: &draft.manifest)
             try self.witness?.check(draft.positions)
             try store.commit(draft.manifest)

@@ -138,8 +138,7 @@ struct StreamRunner {
             try self.claimSinks()
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
-            // The records of timers are interleaved with the others like those of another split.
-            self.deliveries.noteSplits(count: splits.count + (self.job.stream.graph.hasTimers ? 1 : 0))
+            self.deliveries.noteSplits(count: splits.count + self.job.delayedSplitCount)
             let newest = try self.deliveries.open(from: self.recovery.manifest, lastNumber: self.recovery.lastNumber)
             self.coordinator.skipNumbers(through: newest)
             try self.refuseDiscardedState(splits)
@@ -261,7 +260,7 @@ struct StreamRunner {
             if isBounded { self.worker.post(.noMoreSplits, to: subtask) }
         }
         self.hasAssigned = true
-        self.deliveries.noteSplits(count: self.splitCount)
+        self.deliveries.noteSplits(count: self.splitCount + self.job.delayedSplitCount)
     }
 
     // MARK: Running

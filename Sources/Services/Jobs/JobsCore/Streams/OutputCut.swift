@@ -60,7 +60,10 @@ package struct OutputCut: Sendable {
     /// Whether the current backlog has exceeded a limit, so that keeping more output cannot restore the order.
     private var isExhausted: Bool = false
 
-    package init() {}
+    private let stallLimit: Int64
+
+    /// Creates the state for a stream whose joins output unmatched rows up to `unmatchedDelay` after their time.
+    package init(unmatchedDelay: Int64 = 0) { self.stallLimit = Self.stallLimit + unmatchedDelay }
 
     package var newest: Int64 { self.history.last?.newest ?? .min }
 
@@ -90,7 +93,7 @@ package struct OutputCut: Sendable {
         guard !self.isExhausted else { return .deliverAll }
         let since = keptBytes > 0 ? self.stalledAt ?? barriers.upperBound : barriers.upperBound
         self.stalledAt = since
-        self.isExhausted = keptBytes >= Self.bytesLimit || barriers.upperBound - since >= Self.stallLimit
+        self.isExhausted = keptBytes >= Self.bytesLimit || barriers.upperBound - since >= self.stallLimit
         return self.isExhausted ? .deliverOutOfOrder : .deliver(through: cut)
     }
 }

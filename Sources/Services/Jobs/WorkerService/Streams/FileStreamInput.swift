@@ -236,7 +236,10 @@ final class FileStreamInput: StreamInput {
                 let ahead = self.open
                     .filter { self.isCut($0.split) }
                     .max { clock.latest(of: $0.number) < clock.latest(of: $1.number) }
-                if let ahead { self.close(ahead) }
+                if let ahead {
+                    self.close(ahead)
+                    stage.releaseSplit(ahead.number)
+                }
             }
             self.open.append(split)
             split.wasOpened = true

@@ -83,7 +83,8 @@ extension WindowStage: StageOperator {
         case .time(let watermark): self.advance(to: watermark)
         case .clock(let now): self.pass(clock: now)
         case .external: preconditionFailure("an external edge leads to an external stage")
-        case .notice, .mark: break
+        case .notice(.frontier(let frontier)): self.advance(to: frontier)
+        case .notice(.resumed), .mark: break
         }
     }
 

@@ -59,7 +59,13 @@ extension StreamWorker {
         }
         let aggregates = self.stream.operatorID(of: number).flatMap { self.aggregates[$0] } ?? RestoredAggregates()
         var stage = ExternalStage(
-            try self.external.makeOperator(number, subtask: index, outputs: outputs, aggregates: aggregates),
+            try self.external.makeOperator(
+                number,
+                subtask: index,
+                outputs: outputs,
+                aggregates: aggregates,
+                history: self.stream.makeHistory(of: number, self.blockStores(index))
+            ),
             outputs: channels + (functions.map { [$0] } ?? []),
             emitted: outputs.records
         )

@@ -20,32 +20,26 @@ extension StreamWorker {
         }
     }
 
-    func consumers(ofWindow stage: Int) -> ResultConsumers {
-        var kinds: [ResultConsumers.Kind] = []
-        var others: [any StreamSink] = []
-        for edge in self.stream.graph.outputs(of: .stage(stage)) {
-            guard let sink = self.sink(of: edge)?.sink else { return ResultConsumers { .stage } }
-            if self.stream.graph.edges[edge].canDrop {
-                kinds.append(.appending)
-            } else if self.stream.sinkCall(of: edge)?.traits.contains(.upserts) == true {
-                kinds.append(self.stream.leadsToTopic(edge) ? .topic : .keyed)
-            } else {
-                others.append(sink)
-            }
-        }
-        return ResultConsumers { () throws(EngineError) in
-            while let sink = others.popLast() {
+    func consumers(ofWindow stage: Int, tables: [LookupTable]) -> [ResultConsumer] {
+        let stream: CompiledStream = self.stream
+        return stream.graph.outputs(of: .stage(stage)).map { edge in
+            guard let sink = self.sink(of: edge)?.sink else { return ResultConsumer(edge: edge) { .stage } }
+            let steps: () -> SinkStage = { stream.makeSinkStage(edge: edge, form: sink.recordForm, tables: tables) }
+            return ResultConsumer(edge: edge, makeSteps: steps) {
+                () throws(EngineError) in
+                guard stream.sinkCall(of: edge)?.traits.contains(.upserts) != true else {
+                    return stream.leadsToTopic(edge) ? .topic : .keyed
+                }
                 do throws(ConnectorError) {
-                    kinds.append(try sink.capabilities.hasKey?() == true ? .keyed : .appending)
+                    return try sink.capabilities.hasKey?() == true ? .keyed : .appending
                 } catch {
                     throw .connector(error)
                 }
             }
-            return kinds.max() ?? .topic
         }
     }
 
-    /// Returns the check of a query's stage, which has no history and drops its late rows.
+    /// Returns the check of a query's stage, which counts a row that it cannot process as late.
     func lateGuard(of stage: Int) -> LateGuard {
         let refusesAll: Bool =
             self.stream.graph.stages[stage].external != nil && self.stream.protectsLateRecords(in: stage)

@@ -296,7 +296,7 @@ package final class StreamWorker: StreamExecution {
             form: self.form(after: number),
             spill: self.endpoints.spill,
             cold: self.endpoints.cold,
-            corrections: (self.blockStores(index), self.consumers(ofWindow: number))
+            corrections: (self.blockStores(index), self.consumers(ofWindow: number, tables: around.tables))
         )
         stage.setNotes(around.notes)
         try self.restore(&stage, number, index)
@@ -382,7 +382,7 @@ package final class StreamWorker: StreamExecution {
             let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
             try stage.noteStored(id, name: piece.name, keyCount: Int(piece.keyCount))
         }
-        try stage.finishRestoringHistory(keeping: pieces.map { StatePiece($0) })
+        try stage.finishRestoringBlocks(keeping: pieces.map { StatePiece($0) })
     }
 
     /// Restores a subtask's in-flight elements from an unaligned checkpoint.

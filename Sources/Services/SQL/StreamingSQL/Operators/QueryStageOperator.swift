@@ -37,6 +37,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     let reachBarrier: ((Int64) -> Void)?
     private let operation: any StreamOperator
     private let holders: MemoryHolders
+    private let history: StoredRowHistory?
     private let ports: [Port]
     private let edges: [OutgoingEdge]
     private let failures: FailedRows
@@ -68,6 +69,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         _ stage: StreamQuery.Stage,
         _ operation: any StreamOperator,
         holders: MemoryHolders,
+        history: StoredRowHistory?,
         ports: [Port],
         edges: [OutgoingEdge],
         failures: FailedRows,
@@ -82,7 +84,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.name = stage.name
         self.readsClock = if case .clock = stage.operation { true } else { false }
         self.followsClock = if case .clock(_, setsWatermark: true) = stage.operation { true } else { false }
-        (self.operation, self.holders) = (operation, holders)
+        (self.operation, self.holders, self.history) = (operation, holders, history)
         self.ports = ports
         self.edges = edges
         self.failures = failures
@@ -198,21 +200,30 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
 
     func shrink() throws(EngineError) {
         try self.errors.catching { () throws(QueryError) in try self.holders.shrink() }
+        try self.history?.store.shrink()
     }
+
+    /// The index of the history's first piece, which follows those of a join.
+    private static let historyIndex: Int = 3
 
     func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece] {
-        try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }.map {
-            StatePiece($0)
-        }
+        let own = try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }
+        let history: [StatePiece] = try self.history?.store.freeze(checkpoint, firstIndex: Self.historyIndex) ?? []
+        return own.map { StatePiece($0) } + history
     }
 
-    func settle(_ checkpoint: Int64, isStored: Bool) { self.operation.settle(checkpoint, isStored: isStored) }
+    func settle(_ checkpoint: Int64, isStored: Bool) {
+        self.operation.settle(checkpoint, isStored: isStored)
+        self.history?.store.settle(checkpoint, isStored: isStored)
+    }
 
     func restore(_ chunk: [UInt8], piece: String) throws(EngineError) {
+        if LateHistory.owns(piece: piece) { return try self.history?.store.restore(chunk) ?? () }
         try self.errors.catching { () throws(QueryError) in try self.operation.restore(chunk, piece: piece) }
     }
 
     func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
+        try self.history?.finishRestoring(keeping: pieces)
         let kept = pieces.map { RowStatePiece($0) }
         try self.errors.catching { () throws(QueryError) in try self.operation.finishRestoring(keeping: kept) }
     }
@@ -224,7 +235,9 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
             own.firingCount, own.lateCount, self.rejectedCount
         )
         metrics.counts = own.counts
-        (metrics.keyCount, metrics.diskBytes) = (own.keyCount, own.diskBytes)
+        (metrics.keyCount, metrics.diskBytes) = (
+            own.keyCount, own.diskBytes + (self.history?.store.metrics.diskBytes ?? 0)
+        )
         if !self.edges.contains(where: \.leadsToWindow) { metrics.firingCount += own.sessionCount }
         metrics.receivedCount = self.receivedCount &+ own.mergedCount
         let discarded = StepCounts(filtered: own.duplicateCount, unmatched: own.unmatchedCount)

@@ -11,6 +11,9 @@ struct OutputKeeper: Sendable {
     private let restored: (any BlobStore)?
     private var cuts: [WrittenOutput.Sink: OutputCut] = [:]
 
+    /// The time after which the output of the newest checkpoint waits for an operator, and not for a backlog.
+    var heldAfter: Int64 = .max
+
     /// The kept output of the newest checkpoint, and that checkpoint's number, or 0 if an earlier run took it.
     private var previous: CheckpointManifest?
     private var committed: Int64 = 0
@@ -37,7 +40,8 @@ struct OutputKeeper: Sendable {
         for delivery in deliveries {
             let times = self.kept.filter { $0.sink == delivery.sink.rawValue }.map(\.newest)
             let newest = times.reduce(delivery.order?.newest ?? .min, max)
-            self.cuts[delivery.sink, default: OutputCut()].noteOutput(newest: newest, now: now)
+            let first = OutputCut(unmatchedDelay: self.job.stream.external?.unmatchedDelay ?? 0)
+            self.cuts[delivery.sink, default: first].noteOutput(newest: newest, now: now)
         }
     }
 
@@ -60,8 +64,8 @@ struct OutputKeeper: Sendable {
             return earlier.contains { $0.newest > cut } ? .min : cut
         case .deliverOutOfOrder:
             let text =
-                "\(self.job.stream.name) cannot keep its output until all splits have caught up, because none was "
-                + "delivered for two minutes or 2 GiB are waiting; a job that reads the output may drop records as late"
+                "\(self.job.stream.name) cannot keep its output in order, because it has waited too long for earlier "
+                + "records or 2 GiB are waiting; a job that reads the output may drop records as late"
             self.job.warnings.report(HealthWarning(.watermark, .warning, text))
             return .max
         }

@@ -23,10 +23,12 @@ extension StreamJob {
         _ watch: DisorderWatch?
     ) -> OutputOrder {
         // The rows that a query writes to a queue have no keys, so a sort could exchange two results for one key.
-        let losesKeys =
-            delivery.capabilities.partialCheckpoint != nil && !self.stream.operatorShapes.isEmpty
-            && self.stream.external != nil
         let side = self.side(of: sink)
+        let updates: Bool =
+            self.stream.isDataflow
+            ? self.stream.external?.hasUpdates == true
+            : side.flatMap { self.stream.external?.appendsRows(toSide: $0) } == false
+        let losesKeys: Bool = updates && delivery.capabilities.partialCheckpoint != nil
         // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
         let share = Int(self.stream.tableBytesLimit) / 2 / max(self.endpoints.sides.count, 1)
         return OutputOrder(
@@ -44,7 +46,7 @@ extension StreamJob {
         return DisorderWatch(inputDelay: delay) { [warn = self.options.warn] seconds in
             warn(
                 "the output to \(summary) is up to \(seconds) s out of order, as can happen while several splits have a "
-                    + "backlog; a job that reads it needs a watermark delay of \(seconds) s to drop no record as late"
+                    + "backlog or a join finds earlier rows; a job that reads it needs a watermark delay of \(seconds) s to drop no record as late"
             )
         }
     }
@@ -84,6 +86,17 @@ extension StreamJob {
                 + "notice a partition; use a watermark delay of at least 1 s"
         )
     }
+
+    /// Returns the stages whose records can reach a sink.
+    func stages(before sink: WrittenOutput.Sink) -> [Int] {
+        let (side, graph) = (self.side(of: sink), self.stream.graph)
+        guard side != nil || sink == .output else { return Array(graph.stages.indices) }
+        let reached = graph.upstream(of: graph.inputs(of: .sink(side: side)).map { graph.edges[$0].producer })
+        return graph.stages.indices.filter { reached.contains(.stage($0)) }
+    }
+
+    /// The number of further splits that timers and unmatched rows resemble, because they follow newer records.
+    var delayedSplitCount: Int { self.stream.graph.hasTimers || self.stream.external?.unmatchedDelay ?? 0 > 0 ? 1 : 0 }
 
     private func watermarkDelay(of source: Int) -> Int64? {
         if case .bounded(let delay) = self.stream.order(of: source) { delay } else { nil }

@@ -13,12 +13,20 @@ extension StreamRunner {
     private static let followUpMilliseconds: Int64 = 400
 
     /// Returns the step that divides and sorts a checkpoint's output, or that delivers all of it if there are no snapshots.
-    mutating func arrangement(of parts: [SubtaskSnapshot]) -> CheckpointDraft.Arrangement {
-        var input = parts.reduce(InputFrontier()) { $0 + $1.frontier }
-        for part in parts where part.inFlight != nil {
+    mutating func arrangement(of parts: [StreamSubtaskID: SubtaskSnapshot]) -> CheckpointDraft.Arrangement {
+        var (input, held): (InputFrontier, [Int: InputFrontier]) = (InputFrontier(), [:])
+        for (id, part) in parts {
+            let stage: Int = id.position(in: self.job.stream) - 1
+            if stage < 0 {
+                input = input + part.frontier
+            } else {
+                held[stage] = part.frontier + (held[stage] ?? .init())
+            }
             // The records that an unaligned barrier has overtaken are unread input too.
-            if case .state(let state) = part.content { input.unreadTime = min(input.unreadTime, state.watermark) }
+            guard part.inFlight != nil, case .state(let state) = part.content else { continue }
+            input.unreadTime = min(input.unreadTime, state.watermark)
         }
+        self.keeper.heldAfter = held.values.reduce(InputFrontier(), +).unreadTime
         self.job.warnOfUnevenFiles(unreadTime: input.unreadTime)
         self.keeper.noteOutput(of: self.deliveries.all, now: self.job.now)
         // The output of a source transaction must become visible at once.
@@ -28,11 +36,13 @@ extension StreamRunner {
         let isResumable =
             options.locator == nil || self.coordinator.pendingNumber.map(self.coordinator.isLast) != true
             || options.onlyAligns || self.job.state.withLock { $0.isStopping } && options.isProgramStopping()
-        let cuts = self.deliveries.all.map {
-            (
-                $0,
-                keeps && isResumable && !parts.isEmpty ? self.keeper.cut(of: $0, input, barriers: self.barriers) : .max
+        let cuts: [(OutboxDelivery, Int64)] = self.deliveries.all.map { delivery in
+            guard keeps, isResumable, !parts.isEmpty else { return (delivery, .max) }
+            let frontier: InputFrontier = self.job.stages(before: delivery.sink).compactMap { held[$0] }.reduce(
+                input,
+                +
             )
+            return (delivery, self.keeper.cut(of: delivery, frontier, barriers: self.barriers))
         }
         return { [job, keeper] manifest throws(CheckpointError) in
             for (delivery, cut) in cuts {
@@ -56,9 +66,9 @@ extension StreamRunner {
             var start = self.pace.earliestStart(leastInterval: self.job.options.leastInterval())
         else { return nil }
         if !self.job.deliversPromptly || !self.deliveries.orders.contains(where: \.hasNewOutput) {
-            guard let newest = self.keeper.kept.map(\.newest).max(), self.worker.unreadTime >= newest else {
-                return nil
-            }
+            guard let newest = self.keeper.kept.map(\.newest).max(),
+                min(self.worker.unreadTime, self.keeper.heldAfter) >= newest
+            else { return nil }
             start += Self.followUpMilliseconds
         }
         // A followed file that keeps growing is read to its end, but never counts as caught up.
