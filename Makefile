@@ -392,6 +392,7 @@ verify-new-seeds: simulator
 verify-simulated-lives: simulator
 	$(SIMULATE_LIFE) --shape local --seeds 200 --twice
 	$(SIMULATE_LIFE) --shape rounds --seeds 40
+	$(SIMULATE_LIFE) --shape words --seeds 40
 	$(SIMULATE_LIFE) --shape timing --seeds 150
 	$(SIMULATE_LIFE) --seeds 40 --twice
 	$(SIMULATE_LIFE) --first 40 --seeds 500

@@ -87,6 +87,7 @@ class PythonChildren(unittest.TestCase):
 class Rounds(unittest.TestCase):
     test_a_restart_repeats_no_round_and_counts_each_record_once = scenario(
         "rounds fl count topic bucket 2", "batch-committed+batch-committed")
+    test_a_word_count_on_the_disks_of_nodes_survives_a_power_failure = scenario("words fl count topic bucket 2", "cutPower")
 
 
 class Views(unittest.TestCase):

@@ -78,7 +78,7 @@ final class Faults {
         }
         switch kind {
         case .killAtFailpoint:
-            let point = plan.shape == .rounds ? .batchCommitted : random.pick(Self.failpoints)
+            let point = plan.shape.isBatch ? .batchCommitted : random.pick(Self.failpoints)
             self.armed.append((point, random.chance(percent: 30)))
         case .upgrade: self.hosts.upgrade()
         case .restartAll: self.hosts.withoutPower(last)

@@ -49,7 +49,8 @@ final class Life {
         case .local: LocalStream(self)
         case .job, .chain: ClusterStreams(self)
         case .views: Views(self)
-        case .rounds: Rounds(self)
+        case .rounds: BatchPrograms(self, Rounds(self.world))
+        case .words: BatchPrograms(self, WordCount(self.hosts))
         case .timing: TimedStreams(self)
         }
 

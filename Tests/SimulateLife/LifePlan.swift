@@ -48,7 +48,12 @@ struct Event: CustomStringConvertible {
 
 /// The pipeline and the events that a seed chooses.
 struct LifePlan: CustomStringConvertible {
-    enum Shape: String, CaseIterable { case local, job, chain, views, rounds, timing }
+    enum Shape: String, CaseIterable {
+        case local, job, chain, views, rounds, words, timing
+
+        var isBatch: Bool { self == .rounds || self == .words }
+    }
+
     enum Language: String { case fl, sql }
     enum Operation { case copy, count, window }
     enum Source { case topic, database }
@@ -87,18 +92,18 @@ struct LifePlan: CustomStringConvertible {
     static let pythonSeeds: Range<UInt64> = 2_000_000_000..<2_001_000_000
 
     init(seed: UInt64, shape: Shape?) {
-        self.callsPython = Self.pythonSeeds.contains(seed) && ![.views, .rounds, .timing].contains(shape)
+        self.callsPython = Self.pythonSeeds.contains(seed) && ![.views, .rounds, .words, .timing].contains(shape)
         self.isCustom = seed >= Self.firstCustomSeed && seed.isMultiple(of: 2)
         var random = SplitMix64(seed: seed)
         let chosen = random.pick([Shape.local, .local, .local, .job, .job, .job, .job, .chain, .views, .views])
         let shape = shape ?? (self.callsPython && chosen == .views ? .job : chosen)
         self.shape = shape
-        self.language = shape == .views || self.callsPython ? .sql : shape == .rounds ? .fl : random.pick([.fl, .sql])
+        self.language = shape == .views || self.callsPython ? .sql : shape.isBatch ? .fl : random.pick([.fl, .sql])
         self.operation = shape == .views ? .count : shape == .chain ? .window : random.pick([.copy, .count, .window])
         self.source = shape == .views && random.chance(percent: 60) ? .database : .topic
         let isUpdating = self.language == .sql && self.operation == .count
         let other: Sink = !isUpdating ? .bucket : shape == .job ? .map : .topic
-        self.sink = shape == .views ? .view : shape == .rounds ? .bucket : random.pick([.topic, .topic, other])
+        self.sink = shape == .views ? .view : shape.isBatch ? .bucket : random.pick([.topic, .topic, other])
         self.workerCount = random.pick([1, 1, 2, 2, 3, 4])
         self.nodeCount = shape == .local || shape == .timing ? 1 : random.pick([3, 3, 3, 4])
         self.intervalMilliseconds = random.pick([500, 1_000, shape == .views ? 2_000 : 10_000, 2_000, nil, nil])
@@ -145,7 +150,7 @@ struct LifePlan: CustomStringConvertible {
                 self.events.append(Event(number: self.events.count, kind: .upgrade, time: moment, seed: 0))
             }
         }
-        guard self.shape != .rounds, self.shape != .timing else { return }
+        guard !self.shape.isBatch, self.shape != .timing else { return }
         let lasting = self.shape == .local ? [] : NodeExperiments.kinds
         for kinds in [lasting, self.experiments, self.lastExperiments]
         where !kinds.isEmpty && random.chance(percent: 40) {
@@ -156,7 +161,7 @@ struct LifePlan: CustomStringConvertible {
     }
 
     private var overlappingKinds: [EventKind] {
-        guard self.shape != .rounds else {
+        guard !self.shape.isBatch else {
             return [
                 .killWorker, .killWorker, .killAtStart, .killAtFailpoint, .freezeWorker, .slowWorker, .cutPower,
                 .fillDisk, .outage, .loseResponses, .killNode, .stopNode, .restartAll, .freezeNode, .isolateNode,
@@ -195,7 +200,7 @@ struct LifePlan: CustomStringConvertible {
                 .fenceLate, .pauseNodes,
             ] + (self.sink == .topic && self.language == .sql ? [.renameSink, .renameSink] : [])
         case .views: [.watchOutage, .restartInOutage]
-        case .rounds, .timing: []
+        case .rounds, .words, .timing: []
         }
     }
 

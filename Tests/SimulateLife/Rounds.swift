@@ -1,22 +1,13 @@
 import APIClient
-import CoreTypes
 import Foundation
 import JobExecution
 import JobsCore
 import ModelConnectors
-import SimulatedKernel
 
-/// A series of iterative programs on a cluster, each of which halves numbers in a bucket until a counter is zero.
-final class Rounds: Pipeline {
-    private let life: Life
+/// An iterative program, which halves numbers in a bucket until a counter is zero.
+final class Rounds: BatchProgram {
     private let world: World
-    private let cluster: Cluster
-
-    /// The number of the current program, and the input burst at which it was first submitted.
     private var number = 0
-    private var startBurst = 0
-    private var finishedBurst = -1
-    private var isRemoved = false
 
     /// The time of the commit of each round of the current program whose successor has committed.
     private var settled: [Int: Int64] = [:]
@@ -26,13 +17,8 @@ final class Rounds: Pipeline {
     /// The number of amounts above 1 that each round reads.
     private static let counters = [4, 3, 3, 1, 0]
 
-    init(_ life: Life) {
-        self.life = life
-        self.world = life.world
-        self.cluster = Cluster(life.hosts)
-    }
+    init(_ world: World) { self.world = world }
 
-    private var file: String { "rounds\(self.number).fl" }
     private func folder(_ round: some CustomStringConvertible) -> String { "s3://lake/\(self.number)/\(round)" }
 
     private var source: String {
@@ -51,53 +37,18 @@ final class Rounds: Pipeline {
         """
     }
 
-    func deploy() {
-        self.cluster.start()
-        self.beginProgram()
-        self.world.spawn {
-            while !self.isRemoved {
-                self.advance()
-                self.world.pause(500)
-            }
-        }
-    }
-
-    private func beginProgram() {
-        (self.number, self.startBurst, self.settled) = (self.number + 1, self.life.feed.burst, [:])
+    func begin(_ number: Int) -> String {
+        (self.number, self.settled) = (number, [:])
         self.world.bucket.change { bucket in
             for (index, amount) in Self.amounts.enumerated() {
                 let line = #"{"key":"k\#(index)","value":\#(amount)}"# + "\n"
                 bucket.put("\(self.folder(0))/part-\(index).json", Array(line.utf8), modifiedAt: 0)
             }
         }
-        self.world.home.machine.disk[self.file] = Array(self.source.utf8)
+        return self.source
     }
 
-    /// Submits the current program, or checks its result and begins the next.
-    private func advance() {
-        self.observe()
-        guard let jobs = self.cluster.jobs, !self.isRemoved else { return }
-        guard let listed = jobs.last(where: { $0.program == self.file }) else {
-            let options = ["--workers", "--parallelism"].flatMap { [$0, "\(self.world.plan.workerCount)"] }
-            // The request of a submission that has failed may still arrive, so its program is not submitted again.
-            if !self.cluster.weir(["submit", self.file] + options, seconds: 5).succeeded { self.beginProgram() }
-            return
-        }
-        guard listed.hasEnded, let job = self.cluster.job(listed.id), job.hasEnded else { return }
-        if job.state == .failed {
-            self.world.reached.insert("failure of a job")
-            let isBlamedOnInput = job.result?.failure?.contains("lost while processing the same input") == true
-            guard job.restarts?.count ?? 0 >= 7 || isBlamedOnInput else {
-                self.world.violate("a job uses its restarts before it fails", job.json)
-            }
-        } else {
-            self.check(job)
-            self.finishedBurst = self.startBurst
-        }
-        self.beginProgram()
-    }
-
-    private func check(_ job: JobDocument) {
+    func check(_ job: JobDocument) {
         let expected = "counters " + Self.counters.map { "\($0)" }.joined(separator: " ")
         guard job.result.json.contains("\"\(expected)\"") else {
             self.world.violate("a counter counts each record once", job.result.json)
@@ -123,23 +74,5 @@ final class Rounds: Pipeline {
             }
             self.settled[index] = time
         }
-    }
-
-    func perform(_ kind: EventKind, _ random: inout SplitMix64) {}
-
-    func missingOutput(upTo burst: Int) -> String? {
-        self.finishedBurst >= burst ? nil : "\(self.file) has not finished: \((self.cluster.jobs?.last).json)"
-    }
-
-    func leftover() -> String? { nil }
-
-    func wrongStatus(_ kinds: [HealthWarning.Kind], cause: String) -> String? { nil }
-
-    func remove() {
-        self.isRemoved = true
-        self.world.expect("a program ends") {
-            self.cluster.jobs.map { $0.first { !$0.hasEnded }?.json } ?? "no node responds"
-        }
-        self.cluster.expectIdle()
     }
 }

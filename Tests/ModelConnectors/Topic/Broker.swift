@@ -9,6 +9,8 @@ package struct Broker: ModelState {
         /// The value, or nil for a tombstone.
         package var value: [UInt8]?
         package var timestamp: Int64
+        /// Whether the message has a header, which in the model is always that of a correction.
+        var isCorrection = false
 
         package var keyText: String? { self.key.map { String(decoding: $0, as: UTF8.self) } }
         package var text: String? { self.value.map { String(decoding: $0, as: UTF8.self) } }

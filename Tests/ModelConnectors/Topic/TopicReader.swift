@@ -94,6 +94,9 @@ final class TopicReader: LogReader {
             }
             let next = self.mergesByTime ? heads.min { $0.message.timestamp < $1.message.timestamp } : heads.first
             guard let next else { break }
+            guard !next.message.isCorrection || self.source.readsCorrections else {
+                throw CorrectionHeader.refusal(at: "offset \(next.offset) of \(self.partitions[next.index].split.name)")
+            }
             self.take(next.message, at: next.offset, of: next.index, into: block)
         }
         for (index, log) in logs where log.first(from: self.partitions[index].next) == nil {
@@ -158,7 +161,7 @@ final class TopicReader: LogReader {
         return advance == .caughtUp && self.hasOutage ? .reading : advance
     }
 
-    /// The model's messages have no headers.
+    /// The model passes on no headers.
     func appendHeaders(of message: StreamMessage, to bytes: inout [UInt8]) {}
 
     func publish(_ positions: [StreamSplit]) {

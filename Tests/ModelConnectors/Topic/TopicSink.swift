@@ -110,7 +110,10 @@ extension OutputBlock {
                 unsafe Broker.Message(
                     key: key.map { unsafe Array($0) },
                     value: value.map { unsafe Array($0) },
-                    timestamp: time.flatMap { $0 > 0 && $0 <= now ? $0 : nil } ?? now
+                    timestamp: time.flatMap { $0 > 0 && $0 <= now ? $0 : nil } ?? now,
+                    isCorrection: unsafe self.withHeaders(index) {
+                        unsafe !MessageHeaders.separatingPartition($0).headers.isEmpty
+                    }
                 )
             }
         }

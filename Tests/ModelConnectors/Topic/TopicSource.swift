@@ -9,6 +9,7 @@ struct TopicSource: LogSource {
     let group: String
     let server: ModelServer<Broker>
     let monitor: TopicMonitor
+    let readsCorrections: Bool
     private(set) var scan = LogScan()
     private let start: SettingValue?
     private var tell: @Sendable (String) -> Void = { _ in }
@@ -16,6 +17,7 @@ struct TopicSource: LogSource {
     init(_ call: ConnectorSettings, _ server: ModelServer<Broker>) throws(ConnectorError) {
         (self.topics, self.group, self.start) = (call.texts, call.text("group") ?? "", call.options["from"])
         (self.server, self.monitor) = (server, TopicMonitor(server))
+        self.readsCorrections = call.boolean(CorrectionHeader.option) == true
         func time(_ name: String) -> Int64? { if case .integer(let time)? = call.options[name] { time } else { nil } }
         let (from, until) = (time("from") ?? 0, time("until") ?? .max)
         guard from <= until else { throw call.error("option :until must not be earlier than the start") }

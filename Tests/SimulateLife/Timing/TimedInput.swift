@@ -62,6 +62,7 @@ final class TimedInput {
         }
     }
 
+    var hasLargeRecords: Bool { !self.padding.isEmpty }
     var now: Int64 { Kernel.startMilliseconds + Int64(self.world.milliseconds) }
 
     private func produce(at now: Int64) {

@@ -23,18 +23,20 @@ extension TimedQuery {
         // The positions of the records after which the key is silent for the span.
         let ends = left.indices.filter { $0 + 1 == left.count || left[$0 + 1].time - left[$0].time > Self.span }
         switch self {
-        case .tumbling, .sliding:
+        case .tumbling, .sliding, .frequent:
             var windows: [Int64: [TimedInput.Record]] = [:]
             for record in left {
                 for step in 1...Int64(self == .sliding ? 3 : 1) {
                     windows[record.time - record.time % 2_000 + 2_000 * step, default: []].append(record)
                 }
             }
-            return windows.map(total)
+            return windows.filter { self != .frequent || $1.count > 1 }.map(total)
+        case .counted:
+            return stride(from: 2, to: left.count, by: 3).map { total(left[$0].time + 1, Array(left[($0 - 2)...$0])) }
         case .session:
             return zip([-1] + ends, ends).map { total(left[$1].time + Self.span, Array(left[($0 + 1)...$1])) }
         case .duplicates: return left.map { TimedRow(k: key, ts: $0.time, s: $0.id) }
-        case .join:
+        case .join, .flowJoin:
             return left.flatMap { record in partners(record).map { TimedRow(k: key, ts: $0.time, s: record.id) } }
         case .unmatched: return left.filter { partners($0).isEmpty }.map { TimedRow(k: key, ts: $0.time, s: $0.id) }
         case .ordered, .merged, .actors:

@@ -11,15 +11,17 @@ struct TimedRow: Hashable, Codable {
 /// A stream that depends on event time, in both languages and as a batch computation.
 enum TimedQuery: CaseIterable {
     case tumbling, sliding, session, duplicates, join, unmatched, ordered
-    case timers, merged, pattern, absence, versions, actors
+    case timers, merged, pattern, absence, versions, actors, flowJoin, counted, frequent
 
     static let inSQL: [Self] = [.tumbling, .sliding, .session, .duplicates, .join, .unmatched, .ordered]
     /// The length of every interval that is not a window, which is odd so that no record is at its end.
     static let span: Int64 = 1_501
 
-    var isWindow: Bool { [.tumbling, .sliding, .session].contains(self) }
+    var isWindow: Bool { [.tumbling, .sliding, .session, .frequent].contains(self) }
+    /// Whether the results are determined only for the input that is stored at the start.
+    var needsBacklog: Bool { [.merged, .counted].contains(self) }
     /// Whether a late record never stops the stream under the default policy.
-    var correctsResults: Bool { [.tumbling, .sliding, .duplicates, .join].contains(self) }
+    var correctsResults: Bool { [.tumbling, .sliding, .duplicates, .join, .flowJoin, .frequent].contains(self) }
 
     /// Returns a program that reads a topic whose field `time` is the event time.
     func lisp(from input: String, time: String, to output: String, options: String) -> String {
@@ -37,12 +39,21 @@ enum TimedQuery: CaseIterable {
                 (submit-job copy)
                 """
         }
-        guard self != .unmatched else {
+        guard self != .unmatched, self != .flowJoin else {
+            let (kind, time) =
+                self == .unmatched ? ("anti-join", "") : ("join", "(lambda (a b) (assoc a :ts (get b :ts)))")
             return """
                 (define-dataflow main
                   (source a \(left) :time :ts \(options)) (source b \(right) :time :ts \(options))
-                  (flow c (anti-join (a :k) (b :k) :to "\(Self.span) ms")
+                  (flow c (\(kind) (a :k) (b :k) :to "\(Self.span) ms" \(time))
                     (map (lambda (e) {:k (get e :k) :ts (get e :ts) :s (get e :id)})))
+                  (sink c \(sink)))
+                """
+        }
+        guard self != .frequent else {
+            return """
+                (define-dataflow main (source a \(left) :time :ts \(options))
+                  (flow c a \(Self.tumbling.steps) (filter (lambda (row) (> (get row :n) 1))))
                   (sink c \(sink)))
                 """
         }
@@ -88,7 +99,8 @@ enum TimedQuery: CaseIterable {
             """
         case .versions:
             "(map (lambda (e) {:k (get e :k) :ts (get e :ts) :s (get (lookup rows (get e :k) {}) :id)}))"
-        case .unmatched, .actors: ""
+        case .counted: "(window (count-window 3) \(group))"
+        case .unmatched, .actors, .flowJoin, .frequent: ""
         }
     }
 

@@ -28,21 +28,22 @@ final class TimedStreams: Pipeline {
         let (world, language) = (life.world, life.world.plan.language)
         var random = SplitMix64(seed: world.kernel.scheduler.random.next())
         let query = random.pick(language == .sql ? TimedQuery.inSQL : TimedQuery.allCases)
-        let isChain = ![.merged, .actors].contains(query) && random.chance(percent: 35)
-        // A model topic has no headers, so the second job of a chain could not recognise a correction.
-        let disorders: [TimedInput.Disorder] =
-            [.merged, .versions, .actors].contains(query)
-            ? [.sorted] : isChain ? [.sorted, .slight] : [.sorted, .slight, .late, .late]
+        let isChain = !query.needsBacklog && query != .actors && random.chance(percent: 35)
         (self.life, self.world, self.query) = (life, world, query)
         self.languages = [language] + (isChain ? [random.pick([.fl, .sql])] : [])
         self.dropsLateRecords = language == .sql || random.chance(percent: 25)
+        // The counts of two jobs that both drop records cannot be told apart.
+        let mayBeLate = !isChain || !self.dropsLateRecords && self.languages[1] == .fl
+        let disorders: [TimedInput.Disorder] =
+            query.needsBacklog || [.versions, .actors].contains(query)
+            ? [.sorted] : mayBeLate ? [.sorted, .slight, .late, .late] : [.sorted, .slight]
         self.machines = self.languages.map { _ in life.hosts.addMachine() }
         self.workerCounts = self.languages.map { _ in random.next(in: 1..<5) }
         self.input = TimedInput(
             world,
             disorder: random.pick(disorders),
             hasDuplicates: query == .duplicates,
-            needsBacklog: query == .merged
+            needsBacklog: query.needsBacklog
         )
         world.broker.change {
             for topic in ["timed0", "timed1"] { $0.create(topic, partitions: random.next(in: 1..<4)) }
@@ -73,15 +74,29 @@ final class TimedStreams: Pipeline {
         self.life.hosts.onExit = { process in
             let text = process.errors.text
             if process.exitCode == 2 { self.world.violate("a valid program is accepted", text) }
-            guard process.exitCode == 1, text.contains("late record") || text.contains("idle_after") else { return }
-            let mayStop = self.dropsLateRecords ? self.languages[0] == .sql : !self.query.correctsResults
+            if text.contains("of an earlier release") {
+                self.world.violate("a checkpoint keeps its fingerprints", text)
+            }
+            let isAtCorrection = text.contains("corrects an earlier")
+            guard process.exitCode == 1,
+                isAtCorrection || ["behind the watermark", "idle_after"].contains(where: text.contains)
+            else { return }
+            let mayStop =
+                isAtCorrection
+                ? self.query.isWindow : self.dropsLateRecords ? self.languages[0] == .sql : !self.query.correctsResults
             guard mayStop, self.input.disorder == .late else {
                 self.world.violate("a stream stops only for a late record that it cannot correct", text)
             }
             self.hasStopped = true
-            self.world.reached.insert("stop for a late record")
+            self.world.reached.insert(isAtCorrection ? "stop at a correction" : "stop for a late record")
         }
         for machine in self.machines { self.life.hosts.keepRunning(on: machine) }
+        guard self.input.hasLargeRecords else { return }
+        self.world.spawn {
+            var random = SplitMix64(seed: self.world.kernel.scheduler.random.next())
+            self.world.pause(1)
+            _ = self.life.faults.perform(.slowWorker, &random)
+        }
     }
 
     func perform(_ kind: EventKind, _ random: inout SplitMix64) {
@@ -100,7 +115,7 @@ final class TimedStreams: Pipeline {
             }
             return TimedRow(k: row.k, ts: time, n: row.n, s: row.s)
         }.filter { $0.ts <= time }
-        guard job == 0, self.query.isWindow, self.input.disorder == .late, !self.dropsLateRecords else { return rows }
+        guard job == 1 || self.query.isWindow, self.input.disorder == .late, !self.dropsLateRecords else { return rows }
         return Array(Dictionary(rows.map { (TimedRow(k: $0.k, ts: $0.ts), $0) }) { $1 }.values)
     }
 
@@ -140,19 +155,25 @@ final class TimedStreams: Pipeline {
         switch self.query {
         case .tumbling: return lost == late
         case .sliding: return (late...3 * late).contains(lost)
-        case .join: return Set(found).isSubset(of: due)
+        case .join, .flowJoin: return Set(found).isSubset(of: due)
         default: return true
         }
     }
 
-    func observe() {}
+    func observe() {
+        let status = self.machines[0].disk["/state/main/status"]?.text ?? ""
+        if status.contains("\nsource-pressure "), !status.contains("\nsource-pressure 0\n") {
+            self.world.reached.insert("back pressure")
+        }
+    }
+
     func missingOutput(upTo burst: Int) -> String? { nil }
     func leftover() -> String? { nil }
     func wrongStatus(_ kinds: [HealthWarning.Kind], cause: String) -> String? { nil }
 
     func remove() {
         self.input.isPunctual = true
-        let time = self.query == .merged ? self.input.liveTime - 1 : self.input.now + 6_000
+        let time = self.query.needsBacklog ? self.input.liveTime - 1 : self.input.now + 6_000
         self.world.pause(Int(TimedInput.longestDelay))
         self.world.expect("the results equal those of a batch job", everyMilliseconds: 5_000) {
             self.hasStopped ? nil : self.difference(upTo: time)
