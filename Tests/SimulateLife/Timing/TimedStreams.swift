@@ -137,7 +137,12 @@ final class TimedStreams: Pipeline {
             if job == 1 { expected = TimedQuery.counts(of: expected) }
             let (found, due) = (self.results(of: job, upTo: time), expected.filter { $0.ts <= time })
             let (missing, wrong) = (Set(due).subtracting(found), Set(found).subtracting(due))
-            if found.count > Set(found).count { self.world.violate("no row is wrong or repeated", "in job \(job)") }
+            // With a chosen watermark, a duplicate that arrives after its original has expired is counted as late.
+            let mayRepeat = self.query == .duplicates && self.dropsLateRecords && self.input.disorder == .late
+            if case let repeats = found.count - Set(found).count, repeats > 0 {
+                guard mayRepeat else { self.world.violate("no row is wrong or repeated", "in job \(job)") }
+                guard repeats <= self.lateCount ?? 0 else { return "\(repeats) repeated rows are not counted as late" }
+            }
             guard !missing.isEmpty || !wrong.isEmpty else { continue }
             if self.dropsLateRecords, self.input.disorder == .late, self.accounts(for: due, found) { return nil }
             return "job \(job) lacks \(missing.count) rows from \(missing.min { $0.ts < $1.ts }.json), and has "

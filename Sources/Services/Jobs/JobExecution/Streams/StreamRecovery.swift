@@ -66,6 +66,12 @@ struct StreamRecovery {
             recovery.identity = job.options.stateDirectory.flatMap { StoredIdentity(in: $0) }
             (recovery.retained, recovery.lastNumber) = try store.list()
             recovery.start.lastNumber = recovery.lastNumber
+            // A killed run may not have synced the checkpoint whose output this run delivers. A cluster logs it instead.
+            if let directory = job.options.stateDirectory, job.options.locator == nil,
+                let newest = recovery.retained.last
+            {
+                try DiskCheckpointStore(disk: LocalDisk(), directory: directory).synchronize(newest)
+            }
         } catch {
             recovery.problem = ConnectorError(.external, retry: .never, "\(error)")
             return recovery

@@ -93,7 +93,14 @@ package final class ClusterFiles: FileCluster {
     func roster() throws(ConnectorError) -> NodeRoster {
         let now = self.clock.now
         if let known = self.state.withLock({ $0.roster }), now - known.at < Self.rosterLifetime { return known.value }
-        guard var roster = self.link.roster(labels: self.labels) else {
+        var reply: NodeRoster? = self.link.roster(labels: self.labels)
+        // A node that has started on a full disk tries to publish its address to its workers every five seconds.
+        for _ in 0..<2 * Self.pollLimit where reply == nil {
+            guard case .worker = self.use else { break }
+            Wakeup().wait(milliseconds: Self.pollMilliseconds)
+            reply = self.link.roster(labels: self.labels)
+        }
+        guard var roster = reply else {
             throw ConnectorError(
                 .external,
                 retry: .after(.seconds(1)),

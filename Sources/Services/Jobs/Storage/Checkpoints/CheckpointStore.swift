@@ -166,7 +166,12 @@ package struct DiskCheckpointStore: CheckpointStore {
         // The entries of the directory's other files must be durable before that of the manifest.
         if !self.isLogged { try self.disk.synchronizeDirectory(directory) }
         try self.disk.rename("\(path).new", to: path)
-        try self.disk.synchronizeDirectory(directory)
+        try self.synchronize(manifest.number)
+    }
+
+    /// Makes the name of a checkpoint's manifest durable.
+    package func synchronize(_ number: Int64) throws(EnvironmentError) {
+        try self.disk.synchronizeDirectory(self.path(number))
         // Creating a directory syncs its entry, but a user may have made the store's own before its first checkpoint.
         guard !self.hasSyncedParent.isSet.load(ordering: .relaxed) else { return }
         try self.disk.synchronizeDirectory(self.directory)
