@@ -74,7 +74,8 @@ class FollowedTables(WithSales):
         serving.eventually(lambda: self.price() is None, "the shorter file applies once it is closed")
 
     def test_a_test_loads_a_table_before_the_files_of_a_stream(self):
-        (self.folder / "p.fl").write_text((STREAM % '(kafka-topic "prices")').replace('(kafka-topic "sales")', '(distributed-files "sales")'))
+        text = STREAM % '(kafka-topic "prices")'
+        (self.folder / "p.fl").write_text(text.replace('(kafka-topic "sales")', '(distributed-files "sales")'))
         (self.folder / "p.test").write_text(
             'test prices\ninput prices\n  {"item": "tea", "cents": 4}\ninput sales\n  {}\nexpect priced\n  {"cents": 4}\n'
         )
