@@ -592,10 +592,7 @@ let connectors: [Target] =
     connector(
         "files",
         "FilesConnector",
-        [
-            "Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform", "SimulationSwitch",
-            "WireFormat",
-        ],
+        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform", "WireFormat"],
         testKit: ["SeedKit"]
     )
     + connector("stdout", "StdoutConnector")

@@ -2,7 +2,6 @@ package import ConnectorKit
 internal import Environment
 internal import PathCalls
 internal import Platform
-internal import SimulationSwitch
 
 /// The files of this machine, as a node offers them to the jobs on other nodes.
 package struct NodeFileService: FileService {
@@ -13,9 +12,9 @@ package struct NodeFileService: FileService {
     private static let stageLimit: Int = 16
 
     /// A name of the running kernel, or of this process if the kernel does not provide one.
-    private static var machine: String { self.machineName.value }
-    private static let machineName = ProcessLocal<String> {
-        Self.text(of: "/proc/sys/kernel/random/boot_id") ?? "\(SystemEntropy().next())"
+    private static var machine: String {
+        Self.text(of: "/proc/sys/kernel/random/boot_id")
+            ?? "\(ProcessEnvironment.machineName) \(ProcessEnvironment.processID)"
     }
 
     package init(decoder: FileDecoder? = nil) { self.followers = FollowServer(decoder: decoder) }
