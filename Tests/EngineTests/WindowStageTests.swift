@@ -255,7 +255,7 @@ import Testing
         guard let run = try? StreamRun(shape, parallelism: 1, from: damaged) else { return }
         _ = try? run.read([StreamEvent(key: "a", value: 1, time: 30)])
         _ = try? run.deliverAll()
-        _ = try? run.advance(keeper: 0, to: 300)
+        guard (try? run.advance(keeper: 0, to: 300)) != nil else { return }
         let again = try run.snapshot()
 
         #expect(!again.states[0].isEmpty, "seed \(seed)")

@@ -180,6 +180,7 @@ import Testing
         let (least, untimed) = (whole == expected ? 0 : 1, arrivals.count - timed.count)
         let lateCount = untimed + min(max(run.lateCount - untimed, least), late.count)
         run.expect(expected, lateCount: lateCount, times: times, seed: seed)
+        try run.checkpoint()
         #expect(run.keyCount == 0)
     }
 
