@@ -140,7 +140,7 @@ import Testing
             }
 
             try scenario.run(stage) { arrivals, run, passed in
-                Self.check(run, (kind, range, shifts), arrivals, passed: passed, seed: seed, matches)
+                try Self.check(run, (kind, range, shifts), arrivals, passed: passed, seed: seed, matches)
             }
         }
     }
@@ -153,7 +153,7 @@ import Testing
         passed: Int64,
         seed: UInt64,
         _ matches: (Row, Row) -> Bool
-    ) {
+    ) throws {
         let (kind, range, shifts) = join
         func time(_ row: Row, _ side: Int) -> Int64 { (row[1].integer ?? 0) + shifts[side] }
         let timed = arrivals.filter { $0.time != nil }

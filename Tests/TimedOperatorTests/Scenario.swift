@@ -56,7 +56,7 @@ struct Scenario {
     mutating func run(
         _ stage: StreamQuery.Stage,
         rowCount: Int = 150,
-        check: ([Arrival], TestStage, _ passed: Int64) -> Void
+        check: ([Arrival], TestStage, _ passed: Int64) throws -> Void
     ) throws {
         let run = try TestStage(
             stage,
@@ -79,10 +79,10 @@ struct Scenario {
             guard self.number(0..<2) == 0 else { continue }
             (watermark, producer) = (max(watermark, now / 1_000 - self.number(0..<5)), producer + 1)
             try run.advance(to: watermark)
-            if self.number(0..<16) == 0 { check(self.arrivals, run, watermark * 1_000 + 999) }
+            if self.number(0..<16) == 0 { try check(self.arrivals, run, watermark * 1_000 + 999) }
         }
         try run.advance(to: .max)
-        check(self.arrivals, run, .max)
+        try check(self.arrivals, run, .max)
     }
 
     private mutating func row(near now: Int64, keyCount: Int64) -> Row {
