@@ -76,6 +76,25 @@ class LanguageServer(WithDirectory):
 
             self.assertEqual(self.open("a b/main.fl", text), [(1, 12, 1, "unknown name twise\ndid you mean twice?")])
 
+    def test_an_unsaved_file_finds_its_imports_with_any_form_of_its_uri(self):
+        self.write("lib.fl", "(define (twice n) (* 2 n))\n")
+        for start in "file://", "file:", "file://localhost":
+            document = {"uri": f"{start}{self.directory}/unsaved.fl", "text": '(import "lib.fl") (twice 1)'}
+            self.send(frame({"method": "textDocument/didOpen", "params": {"textDocument": document}}))
+
+            self.assertEqual(self.receive()["params"]["diagnostics"], [], start)
+
+    def test_formatting_waits_for_a_readable_change(self):
+        self.open("edited.fl", "(define   old 1)")
+        change = frame({"method": "textDocument/didChange", "params": {"textDocument": self.document, "contentChanges": [{"text": "( f )"}]}})
+        for text, edits in (b"(\xe9)  ", []), (b"( f )", ["(f)\n"]):
+            self.send(change.replace(b"( f )", text))
+            self.receive()
+
+            found = self.ask("textDocument/formatting", textDocument=self.document)["result"]
+
+            self.assertEqual([edit["newText"] for edit in found], edits)
+
     def test_an_error_in_an_imported_file_names_that_file(self):
         self.write("broken.fl", "\n(nothing)")
 

@@ -10,7 +10,11 @@ enum ProgramImports {
     /// If the program is not a regular file (standard input, for example), its imports are resolved against the working
     /// directory.
     static func bundle(_ source: SourceFile) -> Result<SourceFile, ImportBundler.Failure> {
-        let identity = PathCalls.isRegularFile(source.name) ? PathCalls.real(source.name) : nil
+        // An editor may not have saved the file yet.
+        let isUnsaved: Bool =
+            source.name.hasPrefix("/") && PathCalls.real(source.name) == nil && !source.name.hasPrefix("/dev/")
+        let identity =
+            isUnsaved ? source.name : PathCalls.isRegularFile(source.name) ? PathCalls.real(source.name) : nil
         let main = ImportBundler.File(source: source, path: "", identity: identity ?? "")
         let root = identity == nil ? "" : self.directory(of: source.name)
         var loaded: [String: ImportBundler.File] = [:]

@@ -40,6 +40,9 @@ package struct LanguageServerCore {
     /// The documents whose diagnostics are out of date.
     private var changed: Set<String> = []
 
+    /// The documents that may have a change that the server could not read.
+    private var outdated: Set<String> = []
+
     package init(checker: any DocumentChecking, version: String) { (self.checker, self.version) = (checker, version) }
 
     /// Processes any part of the input, and returns the responses and notifications.
@@ -51,6 +54,8 @@ package struct LanguageServerCore {
             do throws(ProtocolError) {
                 if let reply = try self.reply(to: frame.get()) { output.append(reply) }
             } catch {
+                // The message may have been a change of any document, and formatting its old text would undo that.
+                self.outdated = Set(self.documents.keys)
                 output.append(Self.response(to: .null, error))
             }
         }
@@ -100,7 +105,9 @@ package struct LanguageServerCore {
         case (_, "shutdown"):
             self.phase = .shutDown
             return .null
-        case (_, "textDocument/formatting"): return try self.document(in: parameters).formatting
+        case (_, "textDocument/formatting"):
+            let document: TextDocument = try self.document(in: parameters)
+            return self.outdated.contains(try Self.uri(in: parameters)) ? .array([]) : document.formatting
         case (_, "textDocument/hover"):
             let document = try self.document(in: parameters)
             return document.hover(at: try document.offset(of: parameters[member: "position"]))
@@ -121,6 +128,7 @@ package struct LanguageServerCore {
             try self.store(try Self.text(in: item), as: uri, isSQL ? .sql : .fluent)
         case "textDocument/didChange":
             let language = try self.document(in: parameters).language
+            self.outdated.insert(try Self.uri(in: parameters))
             guard let changes = parameters[member: "contentChanges"]?.arrayElements,
                 changes.allSatisfy({ ($0[member: "range"] ?? .null) == .null })
             else { throw ProtocolError(.invalidParameters, "contentChanges must list whole texts without ranges") }
@@ -129,6 +137,7 @@ package struct LanguageServerCore {
         case "textDocument/didSave": self.changed.formUnion(self.documents.keys)
         case "textDocument/didClose":
             let uri = try Self.uri(in: parameters)
+            self.outdated.remove(uri)
             if self.documents.removeValue(forKey: uri) != nil { self.changed.insert(uri) }
         default: break
         }
@@ -136,6 +145,7 @@ package struct LanguageServerCore {
 
     private mutating func store(_ bytes: [UInt8], as uri: String, _ language: ProgramLanguage) throws(ProtocolError) {
         // A refused change closes the document, because formatting its old text would undo the user's edits.
+        self.outdated.remove(uri)
         if self.documents.removeValue(forKey: uri) != nil { self.changed.insert(uri) }
         guard bytes.count <= Self.programBytesLimit else {
             let limit = "\(Self.programBytesLimit >> 20) MiB"

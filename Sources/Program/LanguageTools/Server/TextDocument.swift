@@ -13,7 +13,8 @@ struct TextDocument {
     private var lineStarts = [0]
 
     init(uri: String, language: ProgramLanguage, bytes: [UInt8]) {
-        let path = uri.hasPrefix("file:///") ? PercentEncoding.decoded(uri.utf8.dropFirst(7), plusIsSpace: false) : nil
+        let prefix: String? = ["file://localhost/", "file:///", "file:/"].first(where: uri.hasPrefix)
+        let path = prefix.flatMap { PercentEncoding.decoded(uri.utf8.dropFirst($0.count - 1), plusIsSpace: false) }
         self.language = language
         self.bytes = bytes
         self.path = path.map { String(decoding: $0, as: UTF8.self) } ?? uri
