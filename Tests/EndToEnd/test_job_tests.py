@@ -234,11 +234,18 @@ class Failures(WithProject):
 
         self.assertIn("expect out\ninput", (self.folder / "job.test").read_text())
 
-    def test_the_junit_report_keeps_text_as_text(self):
-        self.check(COPY, "expect out > </failure>&\x01", "--junit", "report.xml", code=1)
+    def test_a_table_of_another_system_needs_input_unless_the_job_has_written_it(self):
+        table = "CREATE TABLE t (n INT) WITH (connector = 'postgres', url = 'postgresql://db/shop', table_name = 't');"
 
-        suite = ElementTree.parse(self.folder / "report.xml").find("testsuite")
-        self.assertEqual((suite.get("tests"), suite.get("failures")), ("1", "1"))
+        self.assertIn("step: input t", self.check(table + "FROM t", "expect stdout", code=1))
+        self.check(table + "FROM t", "input t / expect stdout")
+        self.check(table + "INSERT INTO t VALUES (1); FROM t", 'expect stdout > {"n": 1}')
+
+    def test_the_junit_report_keeps_text_as_text(self):
+        self.check(COPY, "expect out > </failure>&\x01", "--junit", "new/report.xml", code=1)
+
+        suite = ElementTree.parse(self.folder / "new/report.xml").find("testsuite")
+        self.assertEqual((suite.get("tests"), suite.get("failures"), suite.get("errors")), ("1", "1", "0"))
         self.assertIn("- </failure>&", suite.find("testcase/failure").text)
 
 

@@ -50,6 +50,13 @@ struct TestConnectors: ListingResolver {
             return try self.table(call, options: ["format": .string("json")])
         default:
             let names = traits.resource == .other ? [self.name(of: call)] : call.texts.map(TestFolder.name)
+            if let name = names.first(where: self.records.lacksInput) {
+                throw ConnectorError(
+                    .user,
+                    retry: .never,
+                    "cannot read the table '\(name)': \(Self.advice(about: name))"
+                )
+            }
             for name in names { self.records.noteSource(name, isStreamed: true, isLookup: call.isLookup) }
             if traits.resource == .files, call.boolean("header") == true { self.inputs.noteHeader(of: names) }
             if ["text", "bytes", "raw"].contains(call.text("format")) { self.inputs.noteVerbatim(names) }
@@ -60,7 +67,11 @@ struct TestConnectors: ListingResolver {
     }
 
     private func missingInput(_ name: String, of call: ConnectorSettings) -> ConnectorError {
-        call.error("a test does not read other systems; give this source its records with the step: input \(name)")
+        call.error(Self.advice(about: name))
+    }
+
+    private static func advice(about name: String) -> String {
+        "a test does not read other systems; give this source its records with the step: input \(name)"
     }
 
     private func table(_ call: ConnectorSettings, options: [String: SettingValue]) throws(ConnectorError) -> any Source

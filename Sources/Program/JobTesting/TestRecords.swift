@@ -29,6 +29,8 @@ final class TestRecords: Sendable {
         var isSource = false
         var isSink = false
         var isStreamed = false
+        /// Whether the topic stands for a table of another system, which has no rows unless the test gives or writes some.
+        var needsInput: Bool = false
         /// Whether only lookup tables read the topic, and how many messages they have received before their steps.
         var isLookup: Bool = false
         var loadedCount: Int = 0
@@ -65,6 +67,8 @@ final class TestRecords: Sendable {
     }
 
     func noteSink(_ name: String) { self.update(name) { $0.isSink = true } }
+    func requireInput(for name: String) { self.update(name) { $0.needsInput = true } }
+    func lacksInput(_ name: String) -> Bool { self.update(name) { $0.needsInput && $0.written.isEmpty } }
     func noteStreamReader() { self.state.withLock { $0.streamReaderCount += 1 } }
     func setMeaning(of name: String, to meaning: Meaning) { self.update(name) { $0.meaning = meaning } }
     func isStreamed(_ name: String) -> Bool { self.update(name) { $0.isStreamed } }

@@ -70,6 +70,7 @@ struct TestTables: Sendable {
         } catch {
             throw QueryError(error)
         }
+        if !isLocal, !inputs.names.contains(name) { self.connectors.records.requireInput(for: name) }
         return isLocal && !self.expected.contains(name) ? nil : self.topic(name, for: table, traits, isBounded: true)
     }
 

@@ -36,7 +36,7 @@ package struct TestResult: Sendable {
     /// Returns a report in the XML format of JUnit, with a suite for each file.
     package static func junit(_ results: [TestResult]) -> String {
         func counts(_ results: [TestResult]) -> String {
-            "tests=\"\(results.count)\" failures=\"\(results.count { !$0.problems.isEmpty })\""
+            "tests=\"\(results.count)\" failures=\"\(results.count { !$0.problems.isEmpty })\" errors=\"0\""
         }
         var text = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"weir\" \(counts(results))>\n"
         for (path, suite) in Dictionary(grouping: results, by: \.file.name).sorted(by: { $0.key < $1.key }) {

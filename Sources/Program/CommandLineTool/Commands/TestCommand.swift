@@ -80,7 +80,15 @@ struct TestCommand: ToolCommand {
         }
         let failedCount = results.count { !$0.problems.isEmpty }
         console.write("\(results.count - failedCount) passed, \(failedCount) failed")
-        do { if let junit { try Data(TestResult.junit(results).utf8).write(to: URL(filePath: junit)) } } catch {
+        do {
+            if let file = self.junit.map({ URL(filePath: $0) }) {
+                try FileManager.default.createDirectory(
+                    at: file.deletingLastPathComponent(),
+                    withIntermediateDirectories: true
+                )
+                try Data(TestResult.junit(results).utf8).write(to: file)
+            }
+        } catch {
             return self.refuse("cannot write '\(self.junit ?? "")': \(error.localizedDescription)", console)
         }
         return status == .done && failedCount > 0 ? .failed : status
