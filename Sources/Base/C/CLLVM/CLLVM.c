@@ -50,6 +50,9 @@ bool weir_llvm_load(int version) {
     char name[64];
     snprintf(name, sizeof name, version < 18 ? "libLLVM-%d.so.1" : "libLLVM.so.%d.1", version);
     void *library = dlopen(name, RTLD_LAZY | RTLD_LOCAL);
+    // conda-forge's builds before version 18 have this name.
+    snprintf(name, sizeof name, "libLLVM-%d.so", version);
+    if (!library) library = dlopen(name, RTLD_LAZY | RTLD_LOCAL);
     if (!library) return false;
 #define FIND(result, name, parameters) \
     if (!(llvm.name = (__typeof__(llvm.name))dlsym(library, "LLVM" #name))) return false;
