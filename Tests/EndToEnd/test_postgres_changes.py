@@ -193,7 +193,7 @@ class ChangeResults(WithDatabase):
         self.assertEqual(self.sql("SELECT puballtables, pubviaroot FROM pg_publication"), ["f|t"])
         self.says("the replication slot retains")
         self.sql("DROP TABLE low")
-        self.until(lambda: "the partition low was dropped or detached" in self.job.log, "the job warns")
+        self.agrees(query)
 
     def test_unchanged_large_values_are_kept_until_the_key_changes(self):
         self.sql(f"""CREATE TABLE t (id int PRIMARY KEY, v int, note text, doc jsonb, flags bool[]);

@@ -11,6 +11,12 @@ ITEMS = "CREATE TABLE s (id int PRIMARY KEY, v int NOT NULL); INSERT INTO s VALU
 RECORDS = '(define-dataflow job (source s (postgres-changes "s")) (sink s (postgres-table "t" :changes true)))'
 RESUME = [*STATE, "--resume"]
 PUBLICATION = "SELECT pubname FROM pg_publication_tables WHERE tablename = 's' \\gset\n"
+PARTITIONED = """CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE s (id int PRIMARY KEY, v int, m mood[]) PARTITION BY LIST (id);
+    CREATE TABLE one PARTITION OF s FOR VALUES IN (1); CREATE TABLE two PARTITION OF s FOR VALUES IN (2);
+    INSERT INTO s VALUES (1, 1, '{sad}'), (2, 2, NULL); CREATE TABLE t (LIKE s INCLUDING ALL); ALTER TABLE t ALTER m TYPE text[];"""
+UNSENT = ["DROP TABLE two",
+          "CREATE TABLE three (LIKE s); INSERT INTO three VALUES (3, 3); ALTER TABLE s ATTACH PARTITION three FOR VALUES IN (3)",
+          "ALTER TABLE s ALTER v TYPE int USING v * 2", "ALTER TYPE mood RENAME VALUE 'sad' TO 'glad'", "TRUNCATE three"]
 THIRD = "0." + "3" * 20
 
 
@@ -74,7 +80,7 @@ class Copies(Base):
         eventually(lambda: rows("t"), "the rows arrive")
         self.assertRegex(job.log(), "column .b. .*a float")
         self.assertRegex(self.failure(copy()), "column .b. .*a float")
-        for log in (job.log(), self.run_job(copy(":decimals 'rounded"))):
+        for log in (job.log(), self.run_job(copy(":decimals 'rounded", ':key ["id"]'))):
             for pattern in ('"a".*null becomes nil', '"c".*null becomes nil'):
                 self.assertRegex(log, pattern)
             self.assertNotIn('"fine"', log)
@@ -94,6 +100,7 @@ class Copies(Base):
         pg.sql(ITEMS + "CREATE TABLE u (id int CHECK (id < 0), v int)")
         for text in (table("s") + table("t") + table("u") + "INSERT INTO t FROM s; INSERT INTO u FROM s",
                      copy()[:-1] + '(sink s (postgres-table "u")))'):
+            pg.sql("TRUNCATE t")
             log = self.failure(text, "--overwrite")
             self.assertIn("the table t keeps its rows", log)
             self.assertRegex(log, r"to (PostgreSQL table )?t .*was already committed")
@@ -154,30 +161,78 @@ class Mirrors(Base):
         pg.sql(PUBLICATION + "ALTER PUBLICATION :pubname DROP TABLE s; INSERT INTO s VALUES (3, 3); ALTER PUBLICATION :pubname ADD TABLE s")
         self.assertIn("changes of s may be missing", self.failure(MIRROR, *RESUME))
 
-    def test_unlogged_changes_of_a_stopped_job_are_reported_once_despite_quiet(self):
-        pg.sql("""CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE s (id int PRIMARY KEY, v int, m mood[]) PARTITION BY LIST (id);
-            CREATE TABLE one PARTITION OF s FOR VALUES IN (1); CREATE TABLE two PARTITION OF s FOR VALUES IN (2);
-            INSERT INTO s VALUES (1, 1, '{sad}'); CREATE TABLE t (LIKE s INCLUDING ALL)""")
-        self.stop(self.mirror(MIRROR))
-        pg.sql("""DROP TABLE two; CREATE TABLE three (LIKE s); ALTER TABLE s ATTACH PARTITION three FOR VALUES IN (3);
-            ALTER TABLE s ALTER v TYPE int USING v * 2; ALTER TYPE mood RENAME VALUE 'sad' TO 'glad'; UPDATE s SET v = 5""")
-        job = self.mirror(MIRROR, "--quiet")
-        self.reports(job, "two was dropped", "three was attached", "rewrote the column v of s", "'sad' of mood was renamed")
-        self.stop(job)
-        pg.sql("""CREATE TABLE four PARTITION OF s FOR VALUES IN (4); INSERT INTO s VALUES (4); ANALYZE s;
-            ALTER TYPE mood ADD VALUE 'new'""")
-        job = self.mirror(MIRROR)
-        self.assertNotIn("may be wrong", job.log())
-        # The job would stop if it saw an incomplete publication, so the statement only has the effect of restoring one.
-        pg.sql(PUBLICATION + "ALTER PUBLICATION :pubname SET (publish = 'insert, update, delete, truncate')")
-        self.reports(job, "may have excluded statements")
+    def test_a_job_follows_the_changes_that_the_server_does_not_send(self):
+        for options in [], RESUME, [*RESUME, "--processes", "2"]:
+            with self.subTest(options=options):
+                self.setUp()
+                pg.sql(PARTITIONED)
+                job = self.start(MIRROR, *options)
+                for statement in "SELECT", *UNSENT:
+                    pg.sql(statement)
+                    self.expect("t", rows("s"))
+                self.stop(job)
+                self.assertNotIn("may be wrong", job.log())
 
-    def test_records_follow_new_columns_and_report_their_defaults(self):
-        pg.sql(ITEMS + "INSERT INTO t VALUES (1, 0)")
+    def test_a_resumed_job_follows_them_however_early_it_is_killed(self):
+        pg.sql(PARTITIONED)
+        job = self.mirror(MIRROR)
+        for statement in UNSENT:
+            job.kill()
+            job.wait()
+            pg.sql(statement)
+            job = self.mirror(MIRROR)
+        pg.sql("UPDATE s SET v = 5")
+        self.expect("t", rows("s"))
+
+    def test_a_resumed_job_reads_a_table_again_only_after_such_a_change(self):
+        pg.sql(PARTITIONED)
+        text = RECORDS.replace('changes "s"', 'changes "s" :unsent-changes \'snapshot')
+        self.stop(self.mirror(text))
+        pg.sql("""CREATE TABLE four PARTITION OF s FOR VALUES IN (4); INSERT INTO s VALUES (4); ANALYZE s;
+            ALTER TYPE mood ADD VALUE 'new'; UPDATE t SET v = 9 WHERE id = 1""")
+        self.start(text, *RESUME)
+        self.expect("t", ["1|9|{sad}", "2|2|", "4||"])
+
+    def test_a_new_snapshot_keeps_the_transactions_of_two_tables_whole(self):
+        pg.sql(PARTITIONED + """CREATE TABLE d (LIKE t INCLUDING ALL); INSERT INTO d SELECT id, -v FROM s;
+            CREATE TABLE seen (v bigint); CREATE TABLE u (k int PRIMARY KEY, v bigint);
+            CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen VALUES (new.v); RETURN new; END $$;
+            CREATE TRIGGER note AFTER INSERT OR UPDATE ON u FOR EACH ROW EXECUTE FUNCTION note()""")
+        total = "INSERT INTO u SELECT 1, sum(v) FROM (SELECT v FROM s UNION ALL SELECT v FROM d);"
+        self.start(changes("s") + changes("d") + table("u") + table("t") + total + "INSERT INTO t FROM s", *RESUME)
+        self.expect("t", rows("s"))
+        transfers = "BEGIN; UPDATE s SET v = v + 1 WHERE id = 1; UPDATE d SET v = v - 1 WHERE id = 1; COMMIT; SELECT pg_sleep(0.01);"
+        pg.sql(transfers * 20 + "ALTER TYPE mood RENAME VALUE 'sad' TO 'glad';" + transfers * 200)
+        self.expect("t", rows("s"))
+        self.assertEqual(set(rows("seen")), {"0"})
+
+    def test_an_archive_can_ignore_a_dropped_partition(self):
+        pg.sql(PARTITIONED)
+        self.mirror(MIRROR.replace("table_name = 's'", "table_name = 's', unsent_changes = 'ignore'"))
+        pg.sql("DROP TABLE two; UPDATE s SET v = 5")
+        self.expect("t", ["1|5|{sad}", "2|2|"])
+
+    def test_nothing_is_published_before_the_snapshot(self):
+        for options in [], RESUME:
+            with self.subTest(options=options):
+                self.setUp()
+                pg.sql(ITEMS + "CREATE TABLE u (k int PRIMARY KEY, v bigint CHECK (v > 0))")
+                with self.locked("INSERT INTO t VALUES (1, 1)", "SELECT pg_sleep(1.5)") as wait:
+                    job = self.start(changes("s") + table("u") + "INSERT INTO u SELECT 1, count(*) FROM s", *options)
+                    wait()
+                self.expect("u", ["1|2"])
+                self.stop(job)
+
+    def test_records_stop_at_an_unsent_change_until_the_program_has_chosen(self):
+        pg.sql(ITEMS)
         job = self.mirror(RECORDS)
-        pg.sql("ALTER TABLE t ADD c int; ALTER TABLE s ADD c int DEFAULT 7, DROP v, ADD v int; INSERT INTO s VALUES (3, 8, 30)")
-        self.expect("t", ["1|10|", "2|20|", "3|30|8"])
-        self.reports(job, "column c of s was added with a default", "column v of s was dropped")
+        pg.sql("ALTER TABLE t ADD c int; ALTER TABLE s ADD c int DEFAULT 7")
+        self.finish(job, 1)
+        self.assertIn("column c of s was added with a default", job.log())
+        self.assertIn(":unsent-changes 'snapshot", self.failure(RECORDS, *RESUME))
+        job = self.mirror(RECORDS.replace('changes "s"', 'changes "s" :unsent-changes \'snapshot'))
+        pg.sql("ALTER TABLE t ALTER v DROP NOT NULL; ALTER TABLE s DROP v, ADD v int; INSERT INTO s VALUES (3, 8, 30)")
+        self.expect("t", ["1||7", "2||7", "3|30|8"])
         pg.sql("ALTER TABLE s ADD d int; UPDATE s SET v = 1")
         self.finish(job, 1)
         self.assertIn('ALTER TABLE public.t ADD "d"', job.log())
@@ -211,5 +266,5 @@ class MirrorOnNode(Base, harness.WithCluster):
         self.assertIn("slot still retains the log", self.weir("cancel", job).stderr)
         self.weir("job", job, "--wait", check=False)
         pg.sql("ALTER TABLE s ALTER v TYPE int USING v * 2")
-        job = self.submit("mirror.sql", MIRROR, f"-Dpostgres.url={self.url}", "--from", job)
-        eventually(lambda: "rewrote the column v" in self.weir("why", job).stdout, "the change is reported")
+        self.submit("mirror.sql", MIRROR, f"-Dpostgres.url={self.url}", "--from", job)
+        self.expect("t", ["1|20", "2|40"])

@@ -16,8 +16,41 @@ extension ChangeReceiver {
         self.warn(nil)
         connection.whileWaiting = self.waiting(for: "a lock on a table, in order to publish it")
         try self.createPublication(connection)
+        let start: Int64 = try self.copy(self.capture, in: temporary, truncates: self.capture.isSeparable, connection) {
+        }
+        if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
+        self.channel.state.withLock { $0.snapshotPosition = start }
+        self.publish(through: start, mark: CommitMark(position: start))
+    }
+
+    /// Adds a truncation and the rows of some members to the current batch, and returns the position of those rows.
+    func readAgain(
+        _ members: [Int],
+        keepAlive: @escaping () throws(PostgresError) -> Void
+    ) throws(PostgresError) -> Int64 {
+        let (capture, connection) = (self.capture.selecting(members), try self.connect(isForReplication: true))
+        defer { connection.close() }
+        try connection.execute("SET lock_timeout = 0")
+        return try self.copy(capture, in: ChangeSource.temporarySlotName(), truncates: true, connection, keepAlive)
+    }
+
+    /// Creates a temporary slot, adds the rows of its snapshot to the current batch, and returns its position.
+    private func copy(
+        _ capture: SlotCapture,
+        in temporary: String,
+        truncates: Bool,
+        _ connection: PostgresConnection,
+        _ keepAlive: @escaping () throws(PostgresError) -> Void
+    ) throws(PostgresError) -> Int64 {
+        func waiting(for reason: String) -> (Duration) throws(PostgresError) -> Void {
+            let wait = self.waiting(for: reason)
+            return { waited throws(PostgresError) in
+                try keepAlive()
+                try wait(waited)
+            }
+        }
         connection.whileWaiting = self.watchingKeys(
-            self.waiting(for: "open transactions to end, in order to create the replication slot")
+            waiting(for: "open transactions to end, in order to create the replication slot")
         )
         try connection.execute("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
         let command = "CREATE_REPLICATION_SLOT \(Quoted.name(temporary)) TEMPORARY LOGICAL pgoutput (SNAPSHOT 'use')"
@@ -25,25 +58,25 @@ extension ChangeReceiver {
             throw MessageCursor.malformed
         }
         let time = SystemWallClock().millisecondsSince1970
-        connection.whileWaiting = self.waiting(for: "a lock or for data, in order to send the snapshot")
-        let tables = try self.capture.open(connection)
+        connection.whileWaiting = waiting(for: "a lock or for data, in order to send the snapshot")
+        let tables = try capture.open(connection)
         // A table that is rewritten after the snapshot appears empty in it. The locks prevent that from here on.
         let rewritten = """
             SET LOCAL row_security = off; \(tables.map { "SELECT FROM \($0.relation.quoted) LIMIT 0;" }.joined())
-            SELECT 1 FROM pg_class WHERE oid IN (\(CapturedTable.tree(of: self.capture.tables)))
+            SELECT 1 FROM pg_class WHERE oid IN (\(CapturedTable.tree(of: capture.tables)))
               AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)
             """
         guard try connection.value(rewritten) == nil else { throw .concurrentChange }
-        for (member, table) in zip(self.capture.members, tables) {
+        let fingerprints: [UInt32: CatalogFingerprint] = try capture.fingerprints(connection)
+        for (member, table) in zip(capture.members, tables) {
             try PostgresError.concerning(member.index) { () throws(PostgresError) in
-                try self.copy(table, for: member, time: time, connection)
+                try self.copy(table, for: member, time: time, truncates: truncates, connection)
             }
         }
         connection.whileWaiting = self.waiting()
         try connection.execute("COMMIT")
-        if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
-        self.channel.state.withLock { $0.snapshotPosition = start }
-        self.publish(through: start, mark: CommitMark(position: start))
+        self.batchFingerprints.merge(fingerprints) { $1 }
+        return start
     }
 
     /// Extends a wait by the check for a migration, which no lock prevents before the snapshot has started.
@@ -92,10 +125,11 @@ extension ChangeReceiver {
         _ table: CapturedTable,
         for member: SlotCapture.Member,
         time: Int64,
+        truncates: Bool,
         _ connection: PostgresConnection
     ) throws(PostgresError) {
         var builder = PageBuilder(member: member.index, layout: try table.layout(for: member.source.schema))
-        if self.capture.isSeparable { try builder.append(.truncate, [], time: time) }
+        if truncates { try builder.append(.truncate, [], time: time) }
         if let page = builder.take() { try self.store(page) }
         let columns = Quoted.names(builder.layout.columns.map(\.name))
         try connection.execute("COPY (SELECT \(columns) FROM \(table.relation.quoted)) TO STDOUT")
@@ -107,7 +141,7 @@ extension ChangeReceiver {
             case .end: hasEnded = true
             }
             guard hasEnded || builder.isFull, let page = builder.take() else { continue }
-            guard !self.channel.isClosed else { throw .interrupted }
+            try connection.whileWaiting(.zero)
             self.warn(nil)
             try self.store(page)
         }

@@ -30,6 +30,10 @@ final class ChangeReceiver {
     /// The position at which this run created the lasting slot, if it did.
     var createdAt: Int64?
 
+    /// The tables that can be read again, as the published rows and as those of the current batch reflect them.
+    private(set) var fingerprints: [UInt32: CatalogFingerprint] = [:]
+    var batchFingerprints: [UInt32: CatalogFingerprint] = [:]
+
     /// The silence in milliseconds after which the connection is replaced, which grows while that does not help.
     var silenceLimit = ChangeStream.silenceLimits.lowerBound
 
@@ -72,7 +76,7 @@ final class ChangeReceiver {
                     self.channel.wakeup.wait(milliseconds: delay)
                 }
             }
-            (self.batch, self.fileBytes) = (.init(), 0)
+            (self.batch, self.fileBytes, self.batchFingerprints) = (.init(), 0, [:])
         }
         self.channel.state.withLock { $0.failure = failure }
         self.channel.state.withLock { $0.join }?.stop()
@@ -195,10 +199,32 @@ final class ChangeReceiver {
         self.batch.pages.append(page)
     }
 
+    /// Returns the members whose tables have changed in a way that the server does not send.
+    func outdatedMembers(_ catalog: PostgresConnection) throws(PostgresError) -> [Int] {
+        var outdated: Set<UInt32> = []
+        for (table, now) in try self.capture.fingerprints(catalog) {
+            let known: CatalogFingerprint? = self.batchFingerprints[table] ?? self.fingerprints[table]
+            let resumed: UInt32? = self.capture.members.first { $0.bookmark.oid == table }?.bookmark.catalogDigest
+            let isForRecords: Bool = self.capture.columns(of: table) == nil
+            let isCurrent: Bool =
+                known.map { now.changes(since: $0, of: "", isForRecords: isForRecords).isEmpty }
+                ?? (resumed == nil || resumed == now.digest)
+            if !isCurrent {
+                outdated.insert(table)
+            } else if self.batchFingerprints[table] != nil {
+                self.batchFingerprints[table] = now
+            } else {
+                self.fingerprints[table] = now
+            }
+        }
+        return self.capture.members.filter { outdated.contains($0.bookmark.oid) }.map(\.index)
+    }
+
     /// Passes the current batch to the readers.
     func publish(through end: Int64, mark: CommitMark?) {
         var batch = exchange(&self.batch, with: .init())
         (batch.end, batch.mark, self.fileBytes) = (end, mark, 0)
+        self.fingerprints.merge(exchange(&self.batchFingerprints, with: [:])) { $1 }
         self.channel.state.withLock { state in
             // The job's own slot continues from the position at which a joining channel was closed.
             if !state.isClosed { state.queue.add(batch) }

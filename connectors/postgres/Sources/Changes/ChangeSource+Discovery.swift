@@ -30,7 +30,13 @@ extension ChangeSource {
             TableBookmark(split.name).map { (source, $0, split.position == LogPosition.beforeSnapshot) }
         }
         do { try self.monitor.watch(tables) } catch { throw error.connectorError("resume from the checkpoint") }
-        return splits
+        return splits.map { split in
+            guard var bookmark = TableBookmark(split.name), split.position != LogPosition.beforeSnapshot else {
+                return split
+            }
+            bookmark.catalogDigest = self.monitor.digest(of: bookmark)
+            return bookmark.name == split.name ? split : split.renamed(bookmark.name)
+        }
     }
 
     /// Assigns one slot to the tables of each database, after checking everything that a new job needs.

@@ -14,6 +14,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
 
     /// The fields that a query reads, or nil for FluentAI records.
     let schema: RowSchema?
+    private let chosenResponse: UnsentResponse?
     let monitor = SlotMonitor()
     private let separation = Separation()
     let probe = ProbeRequest()
@@ -33,6 +34,12 @@ struct ChangeSource: TransactionalSource, CapableSource {
         self.slot = call.text("slot")
         self.publication = call.text("publication")
         self.schema = schema
+        self.chosenResponse = call.text("unsent-changes").flatMap(UnsentResponse.init)
+    }
+
+    /// A query applies a truncation like any other change, whereas a program may count the rows a second time.
+    var unsentResponse: UnsentResponse {
+        self.separateTable != nil ? .report : self.chosenResponse ?? (self.schema == nil ? .stop : .snapshot)
     }
 
     var summary: String { "the changes of \(self.table) in the PostgreSQL database \(self.server)" }
@@ -40,6 +47,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
     var sourceCapabilities: SourceCapabilities {
         SourceCapabilities {
             ($0.transactions, $0.logWarnings, $0.pace, $0.release) = (self, self.logWarnings, self.pace, self.release)
+            $0.checkDiscovery = self.checkCatalogs
         }
     }
 
@@ -68,9 +76,12 @@ struct ChangeSource: TransactionalSource, CapableSource {
 
     func separate(as table: any SeparateTable) { self.separation.table.withLock { $0 = table } }
 
-    func discoverLaterSplits() -> [StreamSplit] {
+    func discoverLaterSplits() -> [StreamSplit] { [] }
+
+    @Sendable private func checkCatalogs() throws(ConnectorError) {
         self.monitor.refresh()
-        return []
+        guard let gap = self.monitor.gap, self.separateTable == nil else { return }
+        throw gap.connectorError("read the changes of the PostgreSQL database \(self.server)")
     }
 
     func canShareLog(with others: [any TransactionalSource]) throws(ConnectorError) -> Bool {

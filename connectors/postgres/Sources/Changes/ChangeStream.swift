@@ -50,6 +50,12 @@ struct ChangeStream {
     private var receivedAt = ChangeChannel.now
     private let startedAt = ChangeChannel.now
 
+    /// The members that need a new snapshot before anything is published.
+    private var outdated: [Int] = []
+
+    /// The position of the last such snapshot, which the other tables must reach in the same batch.
+    private var snapshotPosition: Int64 = LogPosition.beforeSnapshot
+
     /// The time from which the slot may be advanced, which is nil until the history has been checked.
     private var advanceAt: Int64?
 
@@ -83,20 +89,43 @@ struct ChangeStream {
                 self.advanceAt = now + max(Self.advanceInterval, 10 * (now - self.startedAt))
             }
             if self.feedback.needsAdvance(to: confirmed), now >= self.advanceAt ?? .max,
-                !self.assembler.isInTransaction,
+                !self.assembler.isInTransaction, self.receiver.batch.pages.isEmpty,
                 self.published.position == self.assembler.position
             {
                 return try self.advanceSlot(to: confirmed)
             }
             let isRequested = self.capture.members[0].source.probe.isPending.exchange(false, ordering: .relaxed)
             if isRequested || now - self.probedAt >= Self.probeInterval { try self.probe() }
-            if isFull {
+            if self.needsSnapshot {
+                try self.takeSnapshot()
+            } else if isFull {
                 self.receiver.channel.wakeup.wait(milliseconds: 100)
                 self.receivedAt = ChangeChannel.now
             } else if try !self.read(now: now) {
                 try self.wait()
             }
         }
+    }
+
+    private var needsSnapshot: Bool {
+        !self.outdated.isEmpty && !self.assembler.isInTransaction && self.assembler.history == nil
+    }
+
+    /// Replaces the rows of the outdated members, while this connection waits.
+    private mutating func takeSnapshot() throws(PostgresError) {
+        for page in self.assembler.takeCommitted() ?? [] { try self.receiver.store(page) }
+        let (waiting, status) = (self, self.feedback.reply(received: self.assembler.received))
+        var sentAt: Int64 = 0
+        self.snapshotPosition = try self.receiver.readAgain(self.outdated) { () throws(PostgresError) in
+            guard ChangeChannel.now - sentAt >= SlotFeedback.intervalMilliseconds else { return }
+            sentAt = ChangeChannel.now
+            try waiting.send(status)
+        }
+        for member in self.outdated { self.assembler.skip(member, before: self.snapshotPosition) }
+        (self.outdated, self.receivedAt) = ([], ChangeChannel.now)
+        // The tables may have changed again since the snapshot started.
+        self.versions?.tables = ""
+        try self.probe()
     }
 
     /// Attends to the tables that join or leave, and returns true after closing the connection for new ones.
@@ -175,12 +204,20 @@ struct ChangeStream {
         try self.connection.writeCopy(status.message(wallMilliseconds: SystemWallClock().millisecondsSince1970))
     }
 
+    private var canPublish: Bool {
+        self.outdated.isEmpty && !self.assembler.isInTransaction && self.assembler.position > self.published.position
+            && self.assembler.position >= self.snapshotPosition
+    }
+
     /// Processes some messages, and returns false if no more have arrived.
     private mutating func read(now: Int64) throws(PostgresError) -> Bool {
         let isDue = now - self.published.time >= Self.batchInterval || !self.receiver.batch.pages.isEmpty
         for _ in 0..<Self.burstLimit {
-            if isDue, self.assembler.position > self.published.position, let pages = self.assembler.takeCommitted() {
-                for page in pages { try self.receiver.store(page) }
+            if self.needsSnapshot { return true }
+            if isDue, self.canPublish {
+                if ChangeChannel.now - self.probedAt >= UnsettledChange.probeAgeLimit { try self.probe() }
+                guard self.outdated.isEmpty else { return true }
+                for page in self.assembler.takeCommitted() ?? [] { try self.receiver.store(page) }
                 self.receiver.publish(through: self.assembler.position, mark: self.assembler.mark)
                 (self.published, self.receiver.silenceLimit) = (
                     (self.assembler.position, now), Self.silenceLimits.lowerBound
@@ -246,7 +283,7 @@ struct ChangeStream {
                 UNION ALL SELECT xmin FROM pg_attribute WHERE attrelid = \(tables)
                 UNION ALL SELECT xmin FROM pg_index WHERE indrelid = \(tables)
                 UNION ALL SELECT xmin FROM pg_inherits WHERE inhparent = \(tables)
-                UNION ALL SELECT xmin FROM pg_publication_namespace
+                UNION ALL SELECT xmin FROM pg_publication_namespace UNION ALL SELECT xmin FROM pg_enum
                 UNION ALL SELECT xmin FROM pg_publication WHERE pubname = \(publication)) versions),
               (SELECT string_agg(prrelid || ':' || r.oid, ',') FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
                 WHERE pubname = \(publication) AND prrelid = \(tables)),
@@ -283,6 +320,7 @@ struct ChangeStream {
                     "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing"
             ).concerning(member.index)
         }
+        self.outdated = try self.receiver.outdatedMembers(self.catalog)
     }
 
     /// Warns while the server withholds changes because a standby has not received them.

@@ -1,3 +1,4 @@
+internal import Columns
 internal import ConnectorKit
 
 /// The tables that a job reads through one slot.
@@ -35,6 +36,31 @@ struct SlotCapture: Sendable {
     var namedPublication: String? { self.members.lazy.compactMap(\.source.publication).first }
     var publication: String { self.namedPublication ?? self.ownPublication }
     var ownPublication: String { TableBookmark.Slot.publication(of: self.members[0].bookmark.slot.name) }
+
+    /// Returns the columns of a table that queries read, or nil if it is read as records.
+    func columns(of table: UInt32) -> [String]? {
+        let schemas: [RowSchema?] = self.members.filter { $0.bookmark.oid == table }.map(\.source.schema)
+        return schemas.contains(nil) ? nil : schemas.flatMap { $0?.fields ?? [] }.map(\.name)
+    }
+
+    /// Returns the most cautious of the responses that the readers of a table have.
+    func response(of table: UInt32) -> UnsentResponse {
+        let responses: [UnsentResponse] = self.members.filter { $0.bookmark.oid == table }.map(\.source.unsentResponse)
+        return [.report, .stop, .snapshot].first(where: responses.contains) ?? .ignore
+    }
+
+    /// Reads the fingerprints of the tables that are read again after an unsent change.
+    func fingerprints(_ connection: PostgresConnection) throws(PostgresError) -> [UInt32: CatalogFingerprint] {
+        var found: [UInt32: CatalogFingerprint] = [:]
+        for table in Set(self.tables) where self.response(of: table) == .snapshot {
+            found[table] = try connection.fingerprint(
+                of: table,
+                columns: self.columns(of: table),
+                publication: self.publication
+            )
+        }
+        return found
+    }
 
     func selecting(_ indexes: [Int]) -> SlotCapture {
         var selected = self

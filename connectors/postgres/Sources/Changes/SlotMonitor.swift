@@ -11,12 +11,28 @@ final class SlotMonitor: Sendable {
         let columns: [String]?
         var fingerprint: CatalogFingerprint
         var gap: PostgresError?
+        var unsettled: UnsettledChange?
+        let response: UnsentResponse
 
         /// Whether the table's snapshot is still to be taken, and will therefore contain all earlier changes.
         let isUnread: Bool
 
         /// The readers that a missed change stops, or none if it concerns the whole job.
         let readers: [any SeparateTable]
+
+        /// Takes a newer fingerprint, given the description of its first unsent change.
+        mutating func adopt(_ now: CatalogFingerprint, after change: String?) {
+            switch (self.response, change) {
+            case (.stop, let change?):
+                let help: String =
+                    "resume with :unsent-changes 'snapshot to receive a truncation and all rows of "
+                    + "\(self.bookmark.table) again, or with 'ignore to continue without the changes"
+                self.gap = PostgresError(change, help: help)
+            case (.snapshot, _?): self.unsettled = UnsettledChange(now, seenAt: ChangeChannel.now)
+            case _ where self.unsettled != nil: self.unsettled?.fingerprint = now
+            default: self.fingerprint = now
+            }
+        }
     }
 
     private struct Database {
@@ -58,6 +74,18 @@ final class SlotMonitor: Sendable {
         }
     }
 
+    /// The loss of changes that stops the whole job, if there is one.
+    var gap: PostgresError? {
+        self.databases.withLock { $0.flatMap(\.tables) }.filter(\.readers.isEmpty).compactMap(\.gap).first
+    }
+
+    /// Returns the value of ``TableBookmark/catalogDigest``.
+    func digest(of bookmark: TableBookmark) -> UInt32? {
+        self.databases.withLock { $0.flatMap(\.tables) }.first {
+            $0.response == .snapshot && $0.bookmark.slot == bookmark.slot && $0.bookmark.oid == bookmark.oid
+        }?.fingerprint.digest
+    }
+
     private static func prefix(of table: TableBookmark) -> String { "\(table.slot.number)/\(table.oid)/" }
 
     /// Starts to watch the tables, and throws if changes have been lost since the restored checkpoint.
@@ -65,29 +93,27 @@ final class SlotMonitor: Sendable {
         let restored = self.comparison.withLock { $0.restored }
         let bySlot = Dictionary(grouping: members.filter { $0.bookmark.isOpened }, by: \.bookmark.slot)
         let found = bySlot.map { slot, members -> Database in
+            let capture = SlotCapture(members.map { ($0.source, $0.bookmark) })
             let byTable = Dictionary(grouping: members, by: \.bookmark.oid)
             let tables = byTable.values.map { readers -> WatchedTable in
-                let (bookmark, schemas) = (readers[0].bookmark, readers.compactMap(\.source.schema))
+                let bookmark: TableBookmark = readers[0].bookmark
                 let isUnread: Bool =
                     readers[0].source.separateTable == nil
                     ? members.contains(where: \.isUnread) : readers.allSatisfy(\.isUnread)
                 return WatchedTable(
                     bookmark: bookmark,
-                    columns: schemas.count == readers.count ? schemas.flatMap(\.fields).map(\.name) : nil,
+                    columns: capture.columns(of: bookmark.oid),
                     fingerprint: CatalogFingerprint(isUnread ? [:] : restored, prefix: Self.prefix(of: bookmark)),
+                    response: capture.response(of: bookmark.oid),
                     isUnread: isUnread,
                     readers: byTable.count > 1 ? readers.compactMap(\.source.separateTable) : []
                 )
             }
-            let capture = SlotCapture(members.map { ($0.source, $0.bookmark) })
             return Database(server: capture.server, slot: slot, publication: capture.publication, tables: tables)
         }
         self.databases.withLock { $0 = found.sorted { $0.slot.number < $1.slot.number } }
         self.refresh()
-        if let gap = self.databases.withLock({ $0.flatMap(\.tables) }).filter(\.readers.isEmpty).compactMap(\.gap).first
-        {
-            throw gap
-        }
+        if let gap = self.gap { throw gap }
         for database in found where database.tables.allSatisfy(\.isUnread) && !database.slot.isTemporary {
             guard database.publication == TableBookmark.Slot.publication(of: database.slot.name) else { continue }
             let warning =
@@ -124,10 +150,13 @@ final class SlotMonitor: Sendable {
         _ connection: PostgresConnection
     ) throws(PostgresError) -> (Database, warnings: [String], changes: [String]) {
         let slots = """
-            SELECT pg_current_wal_lsn() - restart_lsn, current_setting('max_slot_wal_keep_size') FROM pg_replication_slots
-            WHERE slot_name = \(Quoted.literal(known.slot.name))
+            SELECT pg_current_wal_lsn() - restart_lsn, current_setting('max_slot_wal_keep_size'),
+              pg_current_wal_lsn(), confirmed_flush_lsn
+            FROM pg_replication_slots WHERE slot_name = \(Quoted.literal(known.slot.name))
             """
-        let slot = try connection.rows(slots, width: 2).first
+        let startedAt: Int64 = ChangeChannel.now
+        let slot = try connection.rows(slots, width: 4).first
+        let positions: [Int64] = slot?[2...].compactMap(LogPosition.parse) ?? []
         var (database, warnings, changes) = (known, [String](), [String]())
         database.retainedBytes = slot.flatMap { Int64($0[0]) }
         for (index, table) in known.tables.enumerated() where table.gap == nil {
@@ -146,20 +175,24 @@ final class SlotMonitor: Sendable {
                 "the column \($0) of \(table.bookmark.table) has been replaced by another column"
             }
             let unsent: [String] = now.changes(
-                since: table.fingerprint,
+                since: table.unsettled?.fingerprint ?? table.fingerprint,
                 of: table.bookmark.table,
                 isForRecords: table.columns == nil
             ).map { "\($0), for which PostgreSQL sends no changes of rows" }
+            // After a gap, the old fingerprint is kept, so that no later checkpoint can be resumed either.
             if let message = interruption ?? replacement ?? (table.readers.isEmpty ? nil : unsent.first) {
-                // The old fingerprint is kept, so that no later checkpoint can be resumed either.
                 let gap = PostgresError(needingSnapshot: message)
                 database.tables[index].gap = gap
                 for reader in table.readers { reader.fail(because: message) }
-                if table.readers.isEmpty { changes.append(gap.description) }
+                if table.readers.isEmpty, table.response == .report { changes.append(gap.description) }
                 continue
             }
-            database.tables[index].fingerprint = now
-            changes += unsent.map { "\($0); if the results must reflect it, \(SnapshotAdvice.text)" }
+            database.tables[index].adopt(now, after: unsent.first)
+            if table.response == .report { changes += unsent }
+            guard positions.count == 2, var change = database.tables[index].unsettled else { continue }
+            let isSettled: Bool = change.settle(endOfLog: positions[0], confirmed: positions[1], at: startedAt)
+            database.tables[index].unsettled = isSettled ? nil : change
+            if isSettled { database.tables[index].fingerprint = change.fingerprint }
         }
         if known.retainedBytes == nil, slot?[1] == "-1", !known.slot.isTemporary {
             warnings.append(

@@ -20,6 +20,21 @@ extension StreamRunner {
         }
     }
 
+    /// Returns whether a checkpoint would publish the results of tables that count as empty until their snapshot.
+    ///
+    /// A barrier cannot divide a snapshot, so its first record is sufficient. The readers of a view wait for themselves.
+    mutating func awaitsSnapshot() -> Bool {
+        let sources: StreamSources = self.job.endpoints.sources
+        guard !self.hasSeenSnapshot, self.job.options.view == nil,
+            self.transactionalGroups.joined().count == sources.parts.count
+        else { return false }
+        self.hasSeenSnapshot =
+            sources.hasReadSnapshot(at: self.recovery.splits.mapValues(\.position))
+            || self.job.counters.inputRecords > 0
+            || self.splitCount > 0 && self.job.counters.advance(ofSplits: self.splitCount) == .caughtUp
+        return !self.hasSeenSnapshot
+    }
+
     /// Releases the logs before the oldest retained checkpoint, because a restart may fall back to that checkpoint.
     func releaseLogs() {
         guard !self.transactionalGroups.isEmpty, let oldest = self.coordinator.oldest,

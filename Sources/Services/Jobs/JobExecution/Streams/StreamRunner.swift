@@ -62,6 +62,7 @@ struct StreamRunner {
     let separateTables: SeparateTables
     var view: (schedule: ViewSchedule, input: ViewInput)?
     var hasRested: Bool = false
+    var hasSeenSnapshot: Bool = false
 
     /// The interval between ticks.
     static let tickMilliseconds: Int64 = 100
@@ -231,7 +232,7 @@ struct StreamRunner {
         let options = self.job.options
         guard options.store != nil, options.checkpoints.interval != nil,
             self.recovery.manifest == nil || options.takesOver,
-            !self.job.endpoints.sources.areBounded
+            !self.job.endpoints.sources.areBounded, !self.awaitsSnapshot()
         else { return }
         self.perform(self.coordinator.step(.requested(now: self.job.now)))
     }
@@ -301,7 +302,9 @@ struct StreamRunner {
         self.keeper.noteOutput(of: self.deliveries.all, now: now)
         guard self.noteDeliveries() else { return }
         if !self.isStopRequested, self.isStopDue(now) { self.requestStop(now) }
-        if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
+        if self.job.options.store != nil, self.isStopRequested || !self.awaitsSnapshot() {
+            self.perform(self.coordinator.step(.tick(now: now)))
+        }
         guard self.coordinator.pendingNumber == nil, self.view?.schedule.startsCheckpoint(now: now) == true else {
             return
         }

@@ -48,6 +48,7 @@ final class StreamSourceSubtask: StreamSubtask {
 
     /// The tick that is repeated when the subtask has caught up, and whether records have followed it.
     private let repeatsTicks: Bool
+    private let alignsTicks: Bool
     private var lastTick: (time: Int64?, isFollowed: Bool) = (nil, false)
 
     /// The number of unread records above which an empty poll is only a pause in a backlog.
@@ -112,7 +113,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.unaligned = wiring.unaligned
         self.hold = wiring.hold
         self.earlyMilliseconds = wiring.earlyMilliseconds
-        self.repeatsTicks = wiring.repeatsTicks
+        (self.repeatsTicks, self.alignsTicks) = (wiring.repeatsTicks, wiring.alignsTicks)
         self.board = wiring.board
         self.outlets = outlets
     }
@@ -145,6 +146,9 @@ final class StreamSourceSubtask: StreamSubtask {
     }
 
     private var isInTransaction: Bool { self.feeds.contains { $0.input.isInTransaction } }
+
+    /// Whether a tick would publish results in which a table without its snapshot counts as empty.
+    private var withholdsTicks: Bool { self.alignsTicks && self.feeds.contains { $0.input.isInSnapshot } }
 
     /// Returns whether a drain still has to read last lines that lack a newline, as a batch job would.
     private func readsLastLines() throws(EngineError) -> Bool {
@@ -244,7 +248,7 @@ final class StreamSourceSubtask: StreamSubtask {
     /// All sources send their tick together, because a stage that aligns ticks blocks each channel until the others
     /// have received one.
     private func advance(_ feed: SourceFeed) throws(EngineError) {
-        if self.clockTime != nil, !self.isInTransaction, let now = self.clockTime.take() {
+        if self.clockTime != nil, !self.isInTransaction, !self.withholdsTicks, let now = self.clockTime.take() {
             self.lastTick = (now, false)
             for feed in self.feeds {
                 try feed.stage.pass(clock: now)

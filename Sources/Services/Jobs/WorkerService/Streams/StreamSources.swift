@@ -120,9 +120,7 @@ extension StreamSources {
         let transactional = try self.transactionalSplits(known: known, owner: owner)
         for index in self.parts.indices {
             if let split = transactional[index] {
-                found.append(
-                    FoundSplit(index, of: self.parts[index].name, split.name, position: split.position, split: nil)
-                )
+                found.append(FoundSplit(index, of: self.parts[index].name, split))
                 continue
             }
             found += try self.splits(of: index, framing: framing(index), known: known, notify)

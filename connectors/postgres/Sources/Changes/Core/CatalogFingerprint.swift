@@ -48,6 +48,15 @@ struct CatalogFingerprint {
         Dictionary(self.entries.map { ("\(prefix)\($0.kind.rawValue)/\($0.id)/\($1.name)", $1.version) }) { $1 }
     }
 
+    /// A hash that differs if ``changes(since:of:isForRecords:)`` finds any, or nil if nothing is known.
+    var digest: UInt32? {
+        let kinds: [Kind] = [.file, .partition, .column, .label, .publication]
+        let texts: [String] = self.entries.filter { kinds.contains($0.key.kind) }.map {
+            "\($0.kind.rawValue)/\($0.id)/\($1.version)"
+        }
+        return texts.isEmpty ? nil : TableBookmark.digest(ofColumn: texts.sorted().joined(separator: ","))
+    }
+
     private func has(_ kind: Kind, _ key: Key) -> Bool { self.entries[Key(kind: kind, id: key.id)] != nil }
 
     private static let awaited = Key(kind: .awaited, id: "0")
@@ -85,6 +94,7 @@ struct CatalogFingerprint {
         guard !old.entries.isEmpty, !self.entries.isEmpty else { return [] }
         let changed = Set(self.entries.filter { (old.entries[$0.key] ?? $0.value).version != $0.value.version }.keys)
         let (isRewritten, isAltered) = (changed.contains { $0.kind == .file }, changed.contains { $0.kind == .column })
+        let replaced: String? = self.replacedColumn(since: old)
         return old.entries.merging(self.entries) { before, _ in before }.compactMap { key, entry -> String? in
             let (isNew, isGone, isChanged) = (old.entries[key] == nil, self.entries[key] == nil, changed.contains(key))
             let (partition, column) = ("the partition \(entry.name)", "the column \(entry.name) of \(table)")
@@ -94,9 +104,10 @@ struct CatalogFingerprint {
             case .file where isChanged && !isAltered && self.has(.partition, key):
                 "\(partition) was truncated or rewritten"
             case .column where isChanged && isRewritten: "ALTER TABLE rewrote \(column)"
-            case .column where !isForRecords: nil
-            case .column where self.entries[key]?.name != entry.name: "\(column) was dropped or renamed"
+            case .column where !isForRecords || isGone: nil
+            case .column where self.entries[key]?.name != entry.name: "\(column) was renamed"
             case .column where isNew && (isRewritten || self.has(.filled, key)): "\(column) was added with a default"
+            case .column where isNew && entry.name == replaced: "\(column) was dropped and added again"
             case .label where isChanged: "the enum value \(entry.name) was renamed"
             // Weir adds this option to the publications of earlier versions.
             case .publication where self.has(.generated, key) && !old.has(.generated, key): nil

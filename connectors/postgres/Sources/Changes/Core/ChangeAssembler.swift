@@ -17,7 +17,7 @@ struct ChangeAssembler {
     private let tables: [UInt32]
 
     /// The position before which each member already has the transactions.
-    private let starts: [Int64]
+    private var starts: [Int64]
     private var builders: [PageBuilder?]
     private var pages: [ChangePage] = []
     private var old: [LogValue] = []
@@ -67,6 +67,9 @@ struct ChangeAssembler {
         self.closePage(of: member)
         self.builders[member] = PageBuilder(member: member, layout: layout)
     }
+
+    /// Ignores a member's transactions before a position, because a new snapshot has them.
+    mutating func skip(_ member: Int, before position: Int64) { self.starts[member] = position }
 
     /// Makes a member's new changes fail until it is defined again.
     mutating func refuse(_ member: Int, with error: PostgresError) {

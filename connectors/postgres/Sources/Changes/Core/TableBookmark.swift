@@ -32,6 +32,11 @@ struct TableBookmark: Hashable, Sendable {
     /// The ``digest(ofColumn:)`` of each column that a query read in the snapshot, by column number.
     var columnDigests: [Int: UInt32] = [:]
 
+    /// The ``CatalogFingerprint/digest`` of the table as a resumed job knows it, if the job can read the table again.
+    ///
+    /// The name is how the manager passes it to the reader, which may be in another process.
+    var catalogDigest: UInt32?
+
     /// Whether the table could be opened, without which it has no OID.
     var isOpened: Bool { self.oid != 0 }
 
@@ -42,7 +47,9 @@ struct TableBookmark: Hashable, Sendable {
 
     var name: String {
         // Earlier versions read this suffix as categories that match no type, because it has no letters.
-        let digests = self.columnDigests.sorted(by: <).map { ",\($0)=\($1)" }.joined()
+        var all: [Int: UInt32] = self.columnDigests
+        all[0] = self.catalogDigest
+        let digests = all.sorted(by: <).map { ",\($0)=\($1)" }.joined()
         return "\(self.table)@\(self.slot.name)/\(self.slot.system)/\(self.slot.number)/\(self.oid)/\(self.categories)"
             + digests
     }
@@ -61,6 +68,7 @@ extension TableBookmark {
             guard numbers.count == 2 else { return nil }
             self.columnDigests[Int(numbers[0])] = numbers[1]
         }
+        self.catalogDigest = self.columnDigests.removeValue(forKey: 0)
     }
 }
 

@@ -1,16 +1,11 @@
 internal import ConnectorKit
 internal import Engine
-internal import Locks
 internal import Platform
 
 /// The rows of a table over a topic or over the changes of a database.
 ///
 /// Each poll adds a layer, and a layer is merged into the one below it when it reaches a quarter of that one's size.
 final class LogFeed: TableFeed {
-    private final class Flag: Sendable {
-        let isSet = Mutex(false)
-    }
-
     private let table: RecordTable
     private let source: any StreamSource
     private let bytesLimit: Int
@@ -21,8 +16,7 @@ final class LogFeed: TableFeed {
     private var positions: [Int64] = []
     /// The ends that the splits had at some time, which the reader passes even if it never reaches the current ends.
     private var target: (time: Int64, ends: [Int64])?
-    /// Whether a migration has changed rows without logging them, and when that was last checked.
-    private let isOutdated = Flag()
+    /// The time of the last check whether a migration has changed rows without logging them.
     private var checkedAt: Duration = SystemMonotonicClock().now
     private static let catalogInterval = Duration.seconds(2)
     private let block = MessageBlock(capacity: 1_024)
@@ -49,7 +43,6 @@ final class LogFeed: TableFeed {
         (self.table, self.source, self.bytesLimit, self.wakeup) = (table, source, bytesLimit, wakeup)
         let found: [StreamSplit]
         if let log = source.capabilities.transactions {
-            log.compare(with: [:]) { [isOutdated] _ in isOutdated.isSet.withLock { $0 = true } }
             found = try log.discoverSplits(of: [log], known: [[]], owner: nil)
             let reader: any TransactionalReader = log.makeReaders(of: [log], scratchDirectory: nil) { wakeup.signal() }[
                 0
@@ -164,9 +157,9 @@ final class LogFeed: TableFeed {
     /// Returns whether the table must be loaded again, because the database has changed rows without logging them.
     func hasMissedChanges() -> Bool {
         guard SystemMonotonicClock().now - self.checkedAt >= Self.catalogInterval else { return false }
-        _ = try? self.source.discoverLaterSplits()
-        self.checkedAt = SystemMonotonicClock().now
-        return self.isOutdated.isSet.withLock { $0 }
+        defer { self.checkedAt = SystemMonotonicClock().now }
+        do { try self.source.capabilities.checkDiscovery?() } catch { return true }
+        return false
     }
 
     func poll() throws(ConnectorError) -> Bool {
