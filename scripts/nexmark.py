@@ -71,6 +71,11 @@ def declarations(directory: pathlib.Path) -> str:
     )
 
 
+def settings(name: str) -> str:
+    """Returns the statement that Weir needs if a query has another result in Flink: an average, or a missing match."""
+    return "SET dialect = 'weir';\n" if name in ("q04", "q17", "q21") else ""
+
+
 def text(name: str) -> str:
     return re.sub(r"(?m)^--.*\n", "", (QUERIES / f"{name}.sql").read_text()).strip().rstrip(";")
 

@@ -41,6 +41,16 @@ class Fixtures(WithFixtures):
                     text = f"CREATE TABLE t (id INT {key}, n INT) WITH ({options}); FROM t ORDER BY id"
                     self.assertEqual(self.with_fixture(text, name, rows, *extra), [[1, 12], [2, None]])
 
+    def test_a_run_with_a_fixture_does_not_write_a_real_table(self):
+        text = f"""CREATE TABLE t (n INT) WITH ({TOPIC}); CREATE TABLE real (n INT) WITH (path = '{self.directory}/real', format = 'json');
+            INSERT INTO real FROM t"""
+
+        self.with_fixture(text, "t.jsonl", lines({"n": 1}), code=2)
+
+        self.assertIn("would write test rows to the real table 'real'", self.errors)
+        self.assertFalse((self.directory / "real").exists())
+        self.with_fixture(text, "t.jsonl", lines({"n": 1}), "--allow-external-writes")
+
     def test_an_insert_that_replaces_a_fixture_warns(self):
         text = f"CREATE TABLE t (n INT) WITH ({TOPIC}); INSERT INTO t VALUES (2)"
         fixture = f"t={self.write('replaced.jsonl', lines({'n': 1}))}"
@@ -131,27 +141,39 @@ class BatchTemporalJoins(WithFixtures):
             self.assertEqual(sorted(rows), [[0, None], [1, 1], [2, 4], [3, 3], [4, None], [5, 5]])
 
         view = "CREATE VIEW latest AS FROM prices QUALIFY row_number() OVER (PARTITION BY item ORDER BY since DESC) = 1; COPY"
-        self.sql(text.replace("COPY", view).replace("JOIN prices", "JOIN latest"), "--mode", "batch")
+        self.sql(text.replace("COPY", view).replace("JOIN prices", "JOIN latest"), "--mode", "batch", code=2)
         self.assertIn("sees only the current rows of 'prices'", self.errors)
+
+    def test_a_deletion_takes_effect_when_it_was_committed(self):
+        tea = {"item": "tea", "cents": 3, "since": "1970-01-01 09:00:00"}
+        self.write("prices.json", lines(change(None, tea), change(tea, None) | {"source": {"ts_ms": 12 * 3_600_000}}))
+        self.write("sales.json", lines(*({"id": hour, "item": "tea", "ts": f"1970-01-01 {hour}:00:00"} for hour in (10, 12))))
+        text = f"""CREATE TABLE prices (item TEXT PRIMARY KEY, cents INT, since TIMESTAMP, WATERMARK FOR since AS since)
+              WITH (path = '{self.directory}/prices.json', format = 'debezium-json');
+            CREATE TABLE sales (id INT, item TEXT, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH (path = '{self.directory}/sales.json');
+            COPY (SELECT id, cents FROM sales s LEFT JOIN prices FOR SYSTEM_TIME AS OF s.ts AS p ON p.item = s.item) TO '-' (FORMAT json)"""
+
+        self.assertEqual(sorted(self.sql(text, "--mode", "stream")), [[10, 3], [12, None]])
 
 
 class NullTimes(WithFixtures):
     ROWS = "k,ts\n1,2026-01-01 00:00:05\n1,\n"
     TABLE = "CREATE TABLE {} (k INT {}, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH ({});"
 
-    def test_a_batch_window_warns_unless_its_input_is_filtered(self):
+    def test_a_batch_window_fails_unless_its_input_is_filtered(self):
         table = self.TABLE.format("t", "", f"path = '{self.write('t.csv', self.ROWS)}'")
         for window, options in ("tumble({}, ts, '1 h')", []), ("session({}, ts, '1 h')", []), (
                 "hop({}, ts, '1 h', '1 h')", ["--workers", "2"]):
-            for rows, warns in ("t", True), ("(FROM t WHERE ts IS NOT NULL)", False):
-                with self.subTest(window=window, rows=rows):
-                    self.assertEqual(self.sql(f"{table} SELECT count(*) FROM {window.format(rows)}", *options), [[1]])
-                    self.assertEqual("omits rows whose time is NULL" in self.errors, warns, self.errors)
+            with self.subTest(window=window):
+                self.sql(f"{table} SELECT count(*) FROM {window.format('t')}", *options, code=1)
+                self.assertIn("cannot place a row whose time is NULL", self.errors)
+                for query in window.format("(FROM t WHERE ts IS NOT NULL)"), window.format("(FROM t WHERE k = 1 AND year(ts) > 0)"):
+                    self.assertEqual(self.sql(f"{table} SELECT count(*) FROM {query}", *options), [[1]])
 
-    def test_a_batch_window_warns_of_the_times_that_an_outer_join_lacks(self):
+    def test_a_batch_window_fails_at_the_times_that_an_outer_join_lacks(self):
         rows = "(SELECT ts FROM range(2) r(k) LEFT JOIN (VALUES (1, TIMESTAMP '2026-01-01')) v(k, ts) USING (k))"
-        self.assertEqual(self.sql(f"SELECT count(*) FROM tumble({rows}, ts, '1 h')"), [[1]])
-        self.assertIn("omits rows whose time is NULL", self.errors)
+        self.sql(f"SELECT count(*) FROM tumble({rows}, ts, '1 h')", code=1)
+        self.assertIn("cannot place a row whose time is NULL", self.errors)
 
     def test_a_batch_temporal_join_warns_of_rows_and_of_versions(self):
         path = f"path = '{self.write('t.csv', self.ROWS)}'"

@@ -141,16 +141,6 @@ class PostgresEffects(Base):
 
         eventually(lambda: subscriber.sql("TABLE t") == ["1"], "the row is replicated")
 
-    def test_declared_columns_and_arrays_of_other_types_cause_a_warning(self):
-        pg.sql("""CREATE TYPE size AS ENUM ('small', 'large'); CREATE TABLE s (n inet, e size, a inet[]);
-            INSERT INTO s VALUES ('10.0.0.1', 'small', '{10.0.0.1}')""")
-        declared = table("s", "n TEXT, e TEXT")
-        self.assertIn("has its own rules", self.run_job(declared + "SELECT count(DISTINCT n) FROM s"))
-        self.assertIn("is ordered as text", self.run_job(declared + "FROM s ORDER BY e"))
-        self.assertIn("cast the array", self.run_job(table("s") + "SELECT a[1] = '10.0.0.1/32' FROM s"))
-        cast = table("q", "", "query = 'SELECT a::text[] AS a FROM s'")
-        self.assertNotIn("warning", self.run_job(declared + cast + "FROM s; SELECT a[1] FROM q"))
-
     def test_an_upsert_keeps_an_identity_and_refuses_to_change_it(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY, v int); INSERT INTO t (k) VALUES (1)")
 

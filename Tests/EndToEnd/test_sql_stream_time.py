@@ -101,10 +101,10 @@ class StreamTime(harness.WithDirectory):
         (self.folder / "job.sql").write_text(text)
         return [harness.WEIR, "run", "job.sql", *model.STATE]
 
-    def catch_up(self, text, *options):
+    def catch_up(self, text, *options, code=0):
         command = [*self.command(text), "--until-idle", "300ms", *options]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
-        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr
 
     def first_output(self, text):
@@ -167,7 +167,7 @@ class StreamTime(harness.WithDirectory):
 
         self.assertEqual(self.first_output(FOLLOW.format("a", "(k INT, seen AS now())", "") + query), [{"k": 7}])
 
-    def test_a_changed_lookup_table_is_reported_if_a_key_depends_on_it(self):
+    def test_a_changed_lookup_table_is_refused_if_a_key_depends_on_it(self):
         text = FOLLOW.format("a", "(k INT)", "") + f"""CREATE TABLE d (k INT PRIMARY KEY, v INT) WITH (path = 'd.jsonl');
             CREATE TABLE o (k INT PRIMARY KEY, v INT, n BIGINT) WITH (path = 'out'{CHANGES});
             INSERT INTO o SELECT k, v, count(*) FROM a LEFT JOIN d USING (k) GROUP BY k, v"""
@@ -179,4 +179,5 @@ class StreamTime(harness.WithDirectory):
 
         (self.folder / "d.jsonl").write_text('{"k": 1, "v": 2}\n')
 
-        self.assertIn("a lookup table changed", self.catch_up(text))
+        self.assertIn("a lookup table that proves the key", self.catch_up(text, code=1))
+        self.assertIn("a lookup table changed", self.catch_up(text, "--keep-state"))

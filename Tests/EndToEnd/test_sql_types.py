@@ -54,12 +54,11 @@ class SQLTypes(harness.WithDirectory):
                 with self.subTest(query.format(relation)):
                     self.assertEqual(self.sql.run(query.format(relation), *values, binary=True), expected)
 
-    def test_ordering_an_enum_as_text_causes_a_warning(self):
-        for query in "FROM {} ORDER BY tier", "FROM {} WHERE tier < 'high'", "SELECT max(tier) FROM {}", "FROM {} WHERE tier = 'low'":
-            for relation in "remote", "captured":
-                self.sql.notices.clear()
-                self.sql.run(query.format(relation))
-                self.assertEqual("ordered as text" in str(self.sql.notices), "=" not in query, query.format(relation))
+    def test_an_enum_keeps_its_order_in_tables_and_views(self):
+        for relation in "remote", "captured":
+            self.sql.notices.clear()
+            self.assertEqual(self.sql.query(f"SELECT max(tier) FROM {relation} WHERE tier < 'high'"), [("low",)])
+            self.assertEqual(self.sql.notices, [])
 
     def test_a_batch_view_reads_the_current_rows_of_a_captured_table(self):
         self.sql.run("CREATE MATERIALIZED VIEW hourly WITH (refresh = '1 h') AS SELECT code FROM changes")

@@ -56,13 +56,14 @@ REFUSALS = [
     (["jobs", "--last", "1", "--last", "2"], "--last is given more than once"),
     (["data", "list", "--server", "ADDRESS", "--server", "NODE"], "--server is given more than once"),
     (["schema", "in.csv", "--with", "skip=1", "--with", "skip=0"], "--with skip=… is given more than once"),
+    (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t /*+ OPTION('skip' = 1) */"], "there is no hint OPTION"),
+    (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t x /*+ OPTIONS('skip' = 1) */"], "in this position"),
+    (["sql", "CREATE VIEW v AS FROM 'in.csv'; FROM v /*+ OPTIONS('skip' = 1) */"], "OPTIONS on a view"),
 ]
 
 # Earlier releases accepted these commands, so they succeed with a warning.
 WARNINGS = [
     (["sql", "CREATE TABLE t (a TEXT); COPY t FROM 'in.csv' (overwrite)"], "overwrite has no effect"),
-    (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t /*+ OPTION('skip' = 1) */"], "OPTION has no effect"),
-    (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t x /*+ OPTIONS('skip' = 1) */"], "in this position"),
     (["sql", "CREATE TABLE t WITH (path = 'in.csv', key_format = 'raw'); FROM t"], "key_format has no effect"),
     (["sql", "FROM read_csv('in.csv', on_error => 'fail', ignore_errors => true)"], "ignore_errors has no effect"),
     *((["sql", f"CREATE TABLE t (a INT) WITH (connector = 'iceberg', table_name = './{number}', {option}); INSERT INTO t VALUES (1)"],
@@ -73,7 +74,6 @@ WARNINGS = [
     *((["sql", "--mode", mode, f"CREATE TABLE t (a TEXT) WITH (path = '{mode}', dateformat = '%d'); INSERT INTO t FROM 'in.csv'"],
        "dateformat has no effect") for mode in ["batch", "stream"]),
     (["sql", "CREATE TABLE t (a TEXT) WITH (path = 'in.csv', dead_letter_path = 'bad'); FROM t"], "dead_letter_path has no effect"),
-    (["sql", "CREATE VIEW v AS FROM 'in.csv'; FROM v /*+ OPTIONS('skip' = 1) */"], "no effect on a view"),
 ]
 
 

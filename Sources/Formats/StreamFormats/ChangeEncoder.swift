@@ -27,7 +27,10 @@ package final class ChangeEncoder {
         }
         self.destination = destination
         self.records = try RecordEncoding(layout, form: form, marksChanges: marksChanges)
-        self.native = if case .native(let sink) = destination.encoding { try sink.makeEncoder() } else { nil }
+        self.native =
+            if case .native(let appending, let updating) = destination.encoding {
+                try (mode == .append ? appending : updating).makeEncoder()
+            } else { nil }
         guard mode == .append, form == .messages else { return }
         self.records.ordering = OrderingTimes(layout.fields, declared: timeColumn)
     }

@@ -29,8 +29,8 @@ package struct StreamDestination: Sendable {
         case nothing
         /// Batches of rows for the part files of a typed format.
         case parts(TypedParts)
-        /// The records of the sink's own encoder.
-        case native(any RowStreamSink)
+        /// The records of the sink's own encoder, for a result that only appends and for one that updates.
+        case native(appending: any RowStreamSink, updating: any RowStreamSink)
     }
 
     /// The name and options of the sink's connector.
@@ -42,6 +42,7 @@ package struct StreamDestination: Sendable {
     let encoding: Encoding
     let fields: [Field]
     let primaryKey: [Int]
+    let hasFoundKey: Bool
     let layout: MessageLayout
     let partitioning: Partitioning?
 
@@ -57,10 +58,12 @@ package struct StreamDestination: Sendable {
     ///
     /// `open` creates a sink of bytes from ``sinkSettings``.
     package func makeSink(
+        isUpdated: Bool,
         _ open: (ConnectorSettings) throws(ConnectorError) -> any StreamSink
     ) throws(ConnectorError) -> any StreamSink {
         if let connector = self.connector.typed {
-            let schema = RowSchema(fields: self.fields, primaryKey: self.primaryKey)
+            let replacesRows: Bool = isUpdated || !self.hasFoundKey
+            let schema = RowSchema(fields: self.fields, primaryKey: self.primaryKey, replacesRows: replacesRows)
             do { return try connector.makeStreamSink(self.sinkSettings, writing: schema) } catch {
                 throw ConnectorError(error)
             }
@@ -134,7 +137,8 @@ extension StreamFormats {
             options.traits.resource == .files
             ? ["partition_by"] + TableReference.updateOptions.filter { $0 != "append" } : []
         let settings = options.call(as: .streamSink, without: taken, adding: added)
-        encoding = try self.checkSink(settings, options, RowSchema(fields: fields, primaryKey: primaryKey)) ?? encoding
+        let schema = RowSchema(fields: fields, primaryKey: primaryKey, replacesRows: !reference.hasFoundKey)
+        encoding = try self.checkSink(settings, options, schema) ?? encoding
         return StreamDestination(
             sinkSettings: settings,
             connector: options.connector,
@@ -144,6 +148,7 @@ extension StreamFormats {
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,
+            hasFoundKey: reference.hasFoundKey,
             layout: layout,
             partitioning: partitioning
         )
@@ -178,7 +183,10 @@ extension StreamFormats {
         _ schema: RowSchema
     ) throws(QueryError) -> StreamDestination.Encoding? {
         if let connector = options.connector.typed {
-            return .native(try connector.makeStreamSink(call, writing: schema))
+            let sink: any RowStreamSink = try connector.makeStreamSink(call, writing: schema)
+            guard !schema.replacesRows else { return .native(appending: sink, updating: sink) }
+            let keyed = RowSchema(fields: schema.fields, primaryKey: schema.primaryKey)
+            return .native(appending: sink, updating: try connector.makeStreamSink(call, writing: keyed))
         }
         do { _ = try self.connectors.makeStreamSink(call) } catch { throw QueryError(error) }
         return nil

@@ -8,9 +8,13 @@ package struct RowSchema: Hashable, Sendable {
     /// Whether the table itself fills the columns that an insert omits.
     package var hasDefaults = false
 
-    package init(fields: [Field], primaryKey: [Int] = []) {
+    /// Whether a written row replaces the row with its key, which it does if the key is declared or the result updates.
+    package var replacesRows: Bool
+
+    package init(fields: [Field], primaryKey: [Int] = [], replacesRows: Bool = true) {
         self.fields = fields
         self.primaryKey = primaryKey
+        self.replacesRows = replacesRows
     }
 
     /// Returns the schema of the given fields, which has a primary key only if they include all of its columns.

@@ -6,6 +6,9 @@ package struct Field: Hashable, Sendable {
     /// The narrow types of the column's values, if it has any.
     package var narrow: [NarrowType] = []
 
+    /// The rules of a column whose narrow type is ``NarrowType/label`` or ``NarrowType/opaque``.
+    package var textRules: TextRules = .unknown
+
     /// Whether the column may contain NULL.
     ///
     /// If this is false, the optimiser assumes that the column contains no NULL.

@@ -34,21 +34,29 @@ package enum TypeModifier: Hashable, Sendable {
     case providedUUID
     /// A number of a database, which only text holds exactly.
     case providedNumber
-    /// A value of a database, such as an enum, that Weir can order only as text.
-    case label
+    /// A value of a database, such as an enum, whose order differs from that of its text.
+    case label(TextRules)
     /// A value of a database, such as `citext` or a range, whose equality and functions also differ from those of text.
-    case opaque
+    case opaque(TextRules)
     case jsonb
 
     /// Creates the modifier that a connector or a materialized view has recorded as a narrow type.
-    package init?(mark: NarrowType?) {
+    package init?(mark: NarrowType?, rules: TextRules = .unknown) {
         switch mark {
         case .uuid: self = .providedUUID
         case .padded: self = .length(.max, isPadded: true)
-        case .label: self = .label
-        case .opaque: self = .opaque
+        case .label: self = .label(rules)
+        case .opaque: self = .opaque(rules)
         case .jsonb: self = .jsonb
         default: return nil
+        }
+    }
+
+    /// The rules of a database's value that is processed as text, or nil for any other value.
+    package var textRules: TextRules? {
+        switch self {
+        case .label(let rules), .opaque(let rules): rules
+        default: nil
         }
     }
 

@@ -61,6 +61,9 @@ final class Binder {
     var dialect: Dialect
     var warningCodes: Set<String> = []
 
+    /// The first reason why the statement's result would differ from what its author has asked for.
+    var firstDoubt: QueryError?
+
     /// The names of the provided numbers that the statement only copies, and therefore reads as text.
     var copiedNumbers: Set<String> = []
 
@@ -81,6 +84,9 @@ final class Binder {
 
     /// The ranges of the expressions whose enclosing expression gives them the result that they have in Flink.
     var adaptedForFlink: Set<Range<Int>> = []
+
+    /// The further differences from Flink that the error lists.
+    var flinkFacts: Set<String> = []
 
     /// Whether any table of the session is declared with Flink's options.
     lazy var hasFlinkTables = self.context.catalog.entries.contains {

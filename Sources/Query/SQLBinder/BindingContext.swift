@@ -29,6 +29,14 @@ package struct BindingContext {
     /// A function that receives the warnings about a statement.
     package var warn: ((QueryError) -> Void)?
 
+    /// Whether a statement is refused if its result would not be the one that its author has asked for.
+    ///
+    /// This is false if the statement has been accepted before, as for a worker.
+    package var refusesDoubts: Bool = false
+
+    /// Whether `SET dialect` has chosen the meaning of the expressions on which systems disagree.
+    package var hasChosenDialect: Bool = true
+
     /// A function that receives the calls of `set_config` while the query runs, or nil if they are not allowed.
     package var changeSetting: (@Sendable (SettingChange) throws(QueryError) -> Void)?
 
@@ -72,6 +80,7 @@ package final class BindingRecord {
 
     /// The PostgreSQL types that the result's columns have beyond their ``SQLType``s, by position.
     package var marks: [Int: NarrowType] = [:]
+    package var textRules: [Int: TextRules] = [:]
 
     /// Whether the current time has become a constant, or is read inside a lambda, so that no plan shows it.
     package var hidesClock = false

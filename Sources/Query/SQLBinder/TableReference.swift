@@ -81,6 +81,9 @@ package struct TableReference: Hashable, Sendable {
     /// The indexes of the ``fields`` that form the primary key.
     package var primaryKey: [Int] = []
 
+    /// Whether that key of a written table comes from its connector, and not from the statement.
+    package var hasFoundKey: Bool = false
+
     /// The metadata key of each `METADATA` column, keyed by its index in ``fields``.
     package var metadata: [Int: String] = [:]
 

@@ -83,7 +83,7 @@ package enum StreamPlanner {
     ///
     /// A change to the names, signatures or meaning of stored state adds a generation, and applies only from that
     /// ``Options/generation`` on. Generation 2 has nested types where generation 1 has JSON.
-    private static let generations = 1...7
+    private static let generations = 1...8
 
     /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {

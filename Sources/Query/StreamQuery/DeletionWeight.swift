@@ -10,16 +10,23 @@ package enum DeletionWeight {
 
     package static func microseconds(of weight: Int64) -> Int64 { (weight &+ 2 * Self.limit) &* 1_000 }
 
+    /// Returns the weight of a deletion whose time is known.
+    package static func weight(atMilliseconds time: Int64) -> Int64 {
+        min(max(time, -Self.limit), Self.limit) - 2 * Self.limit
+    }
+
     /// Returns the changes of a source with the time of each deletion.
     ///
-    /// A deletion without its own time follows the newest earlier record of its split by a millisecond. `latest` returns
-    /// that record's time in milliseconds as of the start of the batch.
+    /// A deletion without an event time takes effect when it was committed, which its weight or `committed` gives in
+    /// milliseconds. Otherwise it follows the newest earlier record of its split by a millisecond, and `latest` returns
+    /// that record's time as of the start of the batch.
     package static func dating(
         _ changes: ChangeBatch,
         keys: [Int],
         times: Column,
         records: Selection,
         split: (_ record: Int) -> Int,
+        committed: (_ record: Int) -> Int64? = { _ in nil },
         latest: (_ split: Int) -> Int64
     ) -> ChangeBatch {
         guard let signs = changes.weights?.int64s else { return changes }
@@ -35,8 +42,13 @@ package enum DeletionWeight {
             let isUpdate =
                 row + 1 < changes.count && records.rows[row + 1] == records.rows[row]
                 && hashes.values[row + 1] == hashes.values[row]
-            let time = min(max(own ?? newest[number] + 1, -Self.limit), Self.limit)
-            weights.int64s[row] = signs[row] > 0 || isUpdate ? signs[row] : time - 2 * Self.limit
+            let sign: Int64 = signs[row]
+            guard sign <= 0, !isUpdate, own != nil || sign == -1 || sign == .min else {
+                weights.int64s[row] = isUpdate && sign < 0 ? -1 : sign
+                continue
+            }
+            let time: Int64 = own ?? committed(Int(records.rows[row])) ?? newest[number] + 1
+            weights.int64s[row] = Self.weight(atMilliseconds: time)
         }
         return ChangeBatch(changes.rows, weights: weights)
     }

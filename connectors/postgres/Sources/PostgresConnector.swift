@@ -124,32 +124,38 @@ package struct PostgresConnector: TableConnector {
     }
 
     package func makeSink(_ call: ConnectorSettings, writing schema: RowSchema) throws(QueryError) -> any RowSink {
-        PostgresBatchSink(SinkTarget(try self.address(call, as: .batchSink), schema: schema))
+        let address: TableAddress = try self.address(call, as: .batchSink)
+        return PostgresBatchSink(SinkTarget(address, schema: schema, replacesRows: schema.replacesRows))
     }
 
     package func makeStreamSink(
         _ call: ConnectorSettings,
         writing schema: RowSchema
     ) throws(QueryError) -> any RowStreamSink {
-        PostgresStreamSink(SinkTarget(try self.address(call, as: .streamSink), schema: schema))
+        let address: TableAddress = try self.address(call, as: .streamSink)
+        return PostgresStreamSink(SinkTarget(address, schema: schema, replacesRows: schema.replacesRows))
     }
 
     /// Creates the sink for the records of FluentAI, which unlike typed rows can omit columns.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
-        PostgresBatchSink(try self.recordTarget(call))
+        PostgresBatchSink(try self.recordTarget(call, replacesRows: false))
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
-        let target = try self.recordTarget(call)
+        // As in a topic or a map, a stream's later record for a key is an update of the earlier one.
+        let target = try self.recordTarget(call, replacesRows: true)
         return TranscodingSink(PostgresStreamSink(target), taking: .lines) { () throws(ConnectorError) in
             try target.makeRecordEncoder().encode
         }
     }
 
-    private func recordTarget(_ call: ConnectorSettings) throws(ConnectorError) -> SinkTarget {
+    private func recordTarget(_ call: ConnectorSettings, replacesRows: Bool) throws(ConnectorError) -> SinkTarget {
         _ = try self.accepts(call, as: .batchSink)
         if let refusal = self.context.writeRefusal { throw call.error(refusal) }
-        do { return SinkTarget(try TableAddress(call, self.context, isWritten: true), schema: nil) } catch {
+        do {
+            let address = try TableAddress(call, self.context, isWritten: true)
+            return SinkTarget(address, schema: nil, replacesRows: replacesRows)
+        } catch {
             throw call.error("\(error)")
         }
     }

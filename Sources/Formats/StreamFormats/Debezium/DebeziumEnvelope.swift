@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import StreamQuery
 internal import TableFormats
 internal import TableKit
 
@@ -9,6 +10,17 @@ struct DebeziumEnvelope: Hashable, Sendable {
 
     /// The declared unit of time values in nanoseconds, if any.
     var timeUnit: Int64?
+
+    /// Whether the weight of a deletion has the time of its commit, as ``DeletionWeight`` encodes it.
+    var datesDeletions: Bool = false
+
+    static let source = Field("source", .structure([SQLType.Member("ts_ms", .bigint)]))
+
+    /// Returns the weight of each deletion, given the column of ``source``.
+    static func deletionWeights(_ source: Column?) -> (_ row: Int) -> Int64 {
+        guard let times = source?.members([.bigint])[0] else { return { _ in -1 } }
+        return { times.isNull($0) ? -1 : DeletionWeight.weight(atMilliseconds: times.int64s[$0]) }
+    }
 
     /// Returns the fields of the envelope of rows with the given fields.
     static func fields(around fields: [Field]) -> [Field] {
@@ -43,10 +55,17 @@ struct DebeziumEnvelope: Hashable, Sendable {
     }
 
     func makeDecoder(_ codec: any MessageCodec, _ request: DecodeRequest) throws(QueryError) -> any MessageDecoder {
-        guard let json = codec as? TextCodec else { return try EnvelopeDecoder(codec, request) }
+        guard let json = codec as? TextCodec else {
+            return try EnvelopeDecoder(codec, request, datesDeletions: self.datesDeletions)
+        }
         let rows = try json.records(request, hasEpochDates: true)
         let decoder = TextDecoder(rows, hasHeader: false, summary: json.summary)
-        decoder.envelopes = try DebeziumJSON(json, request, timeUnit: self.timeUnit)
+        decoder.envelopes = try DebeziumJSON(
+            json,
+            request,
+            timeUnit: self.timeUnit,
+            datesDeletions: self.datesDeletions
+        )
         return decoder
     }
 }
@@ -56,10 +75,12 @@ private final class EnvelopeDecoder: MessageDecoder {
     private let envelopes: any MessageDecoder
     private let request: DecodeRequest
 
-    init(_ codec: any MessageCodec, _ request: DecodeRequest) throws(QueryError) {
+    init(_ codec: any MessageCodec, _ request: DecodeRequest, datesDeletions: Bool) throws(QueryError) {
         var read = request.columns
         read += request.fields.indices.filter { request.checksAllFields && !request.columns.contains($0) }
-        let fields = DebeziumEnvelope.fields(around: (read.isEmpty ? [0] : read).map { request.fields[$0] })
+        let fields =
+            DebeziumEnvelope.fields(around: (read.isEmpty ? [0] : read).map { request.fields[$0] })
+            + (datesDeletions ? [DebeziumEnvelope.source] : [])
         self.envelopes = try codec.makeDecoder(DecodeRequest(fields: fields, columns: Array(fields.indices)))
         self.request = request
     }
@@ -69,12 +90,13 @@ private final class EnvelopeDecoder: MessageDecoder {
         let (envelopes, hasKey) = (decoded.changes.rows, !self.request.primaryKey.isEmpty)
         var (rows, weights) = (Column(.bytes, count: 2 * envelopes.count), Column(.int64, count: 2 * envelopes.count))
         var (records, malformed) = (Selection(capacity: rows.count), [MalformedRecord]())
+        let deletionWeight = DebeziumEnvelope.deletionWeights(envelopes.columns.dropFirst(3).first)
         for row in 0..<envelopes.count {
             do throws(QueryError) {
                 let effect = try DebeziumEnvelope.effect(of: row, in: envelopes, hasKey: hasKey)
                 for side in 0...1 where side == 0 ? effect.retracts : effect.adds {
                     rows.texts[records.count] = envelopes.columns[side].texts[row]
-                    weights.int64s[records.count] = side == 0 ? -1 : 1
+                    weights.int64s[records.count] = side == 1 ? 1 : effect.adds ? -1 : deletionWeight(row)
                     records.rows[records.count] = decoded.records.rows[row]
                     records.count += 1
                 }

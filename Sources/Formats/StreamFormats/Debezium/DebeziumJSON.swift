@@ -33,11 +33,11 @@ struct DebeziumJSON {
     /// The decoder of old rows if the table has a primary key, so that only their key is needed.
     private let keys: TextRecordDecoder?
 
-    init(_ json: TextCodec, _ request: DecodeRequest, timeUnit: Int64?) throws(QueryError) {
+    init(_ json: TextCodec, _ request: DecodeRequest, timeUnit: Int64?, datesDeletions: Bool) throws(QueryError) {
         func decoder(_ fields: [Field]) throws(QueryError) -> TextRecordDecoder {
             try json.records(DecodeRequest(fields: fields, columns: Array(fields.indices)), hasEpochDates: true)
         }
-        self.decoder = try decoder(Self.fields)
+        self.decoder = try decoder(Self.fields + (datesDeletions ? [DebeziumEnvelope.source] : []))
         self.values = DebeziumValues(request, timeUnit: timeUnit)
         self.request = request
         self.keys = request.primaryKey.isEmpty ? nil : try decoder(request.primaryKey.map { request.fields[$0] })
@@ -104,9 +104,12 @@ struct DebeziumJSON {
             changes.malformed += envelopes.malformed.map { MalformedRecord(numbers[$0.index], $0.reason) }
             numbers = (0..<envelopes.records.count).map { numbers[Int(envelopes.records.rows[$0])] }
         }
+        let deletionWeight = DebeziumEnvelope.deletionWeights(envelopes.rows.columns.dropFirst(Self.fields.count).first)
         for (row, record) in numbers.enumerated() {
             self.values?.adopt(schema: schemas.flatMap { $0.isNull(row) ? nil : $0.texts.bytes(at: row) } ?? .empty)
-            do { try self.add(row, of: envelopes.rows, record: record, to: &changes) } catch {
+            do {
+                try self.add(row, of: envelopes.rows, record: record, deletionWeight: deletionWeight(row), to: &changes)
+            } catch {
                 changes.malformed.append(MalformedRecord(record, error.message))
             }
         }
@@ -121,7 +124,13 @@ struct DebeziumJSON {
     }
 
     /// Appends the changes in one envelope, or throws if it is invalid.
-    private func add(_ row: Int, of batch: ColumnBatch, record: Int, to changes: inout Changes) throws(QueryError) {
+    private func add(
+        _ row: Int,
+        of batch: ColumnBatch,
+        record: Int,
+        deletionWeight: Int64,
+        to changes: inout Changes
+    ) throws(QueryError) {
         func text(_ column: Column, onlyKey: Bool) throws(QueryError) -> Bytes {
             let text = column.isNull(row) ? Bytes("{}") : column.texts.bytes(at: row)
             return try self.values?.rewritten(text, onlyKey: onlyKey) ?? text
@@ -129,7 +138,7 @@ struct DebeziumJSON {
         let effect = try DebeziumEnvelope.effect(of: row, in: batch, hasKey: self.keys != nil)
         if effect.retracts, self.keys != nil {
             changes.keys.append(try text(batch.columns[0], onlyKey: true))
-            changes.keyChanges.append(Change(record: record, weight: -1))
+            changes.keyChanges.append(Change(record: record, weight: effect.adds ? -1 : deletionWeight))
         } else if effect.retracts {
             changes.rows.append(try text(batch.columns[0], onlyKey: false))
             changes.rowChanges.append(Change(record: record, weight: -1))

@@ -33,7 +33,8 @@ struct RecordDecoding {
             columns: Array(layout.keyColumns.indices)
         )
         if !layout.primaryKey.isEmpty { keys.primaryKey = keys.columns }
-        if let envelope = layout.envelope {
+        if var envelope = layout.envelope {
+            envelope.datesDeletions = !layout.primaryKey.isEmpty && table.streaming.watermark != nil
             self.values = try envelope.makeDecoder(layout.values, request)
         } else {
             self.values = try layout.values.makeDecoder(request)

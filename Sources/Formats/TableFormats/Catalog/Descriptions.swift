@@ -168,6 +168,30 @@ extension [Field] {
         for field in self { writer.write(field.narrow.map(\.rawValue)) }
     }
 
+    /// Writes the rules of the fields that have any.
+    package func writeTextRules(to writer: inout MessageWriter) {
+        for (index, field) in self.enumerated() where field.textRules != .unknown {
+            writer.write(Int64(index))
+            guard case .labels(let labels) = field.textRules else {
+                writer.write(UInt8(field.textRules == .caseless ? 1 : 2))
+                continue
+            }
+            writer.write(UInt8(0))
+            writer.write(labels) { label, writer in writer.write(label) }
+        }
+    }
+
+    /// Reads such rules up to the end of a message.
+    package mutating func readTextRules(from reader: inout MessageReader) throws(MessageError) {
+        while reader.count > 0 {
+            let (index, tag) = (Int(clamping: try reader.read(Int64.self)), try reader.read(UInt8.self))
+            let labels: [String] =
+                tag == 0 ? try reader.readArray { reader throws(MessageError) in try reader.readText() } : []
+            guard self.indices.contains(index) else { continue }
+            self[index].textRules = tag == 0 ? .labels(labels) : tag == 1 ? .caseless : .canonical
+        }
+    }
+
     /// Reads the narrow types of these fields, which earlier versions do not send.
     package mutating func readNarrowTypes(from reader: inout MessageReader) throws(MessageError) {
         for index in self.indices where reader.count > 0 {

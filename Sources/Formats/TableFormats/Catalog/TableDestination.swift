@@ -111,7 +111,8 @@ extension FormatCatalog {
         let connector = self.connector(of: reference)
         guard let typed = connector.typed else { return nil }
         let call = try connector.checkedCall(as: .batchSink, arguments: reference.paths, options: reference.options)
-        let sink = try typed.makeSink(call, writing: RowSchema(fields: fields, primaryKey: reference.primaryKey))
+        let schema = RowSchema(fields: fields, primaryKey: reference.primaryKey, replacesRows: !reference.hasFoundKey)
+        let sink = try typed.makeSink(call, writing: schema)
         return TableDestination(
             sink: sink,
             isSingleOutput: false,

@@ -159,6 +159,9 @@ package enum CodeFingerprint {
     package static let filters: String = "a filter or a constant"
     package static let lookupRows: String = "a lookup table"
 
+    /// The same rows, if the key of a result is unique only while they stay the same.
+    package static let lookupKeys: String = "a lookup table that proves the key of the result"
+
     package static let parameterPrefix: String = "the parameter "
     package static let functionPrefix: String = "the function "
     static let valuePrefix: String = "the value "

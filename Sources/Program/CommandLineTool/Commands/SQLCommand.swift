@@ -142,6 +142,7 @@ struct SQLCommand: ToolCommand {
         if !self.fixture.isEmpty, !self.allowExternalWrites { TrialRun.begin(with: "--fixture") }
         var options = QueryOptions(mode: self.query.mode)
         (options.settings.untilIdle, options.streaming.startsOver) = (self.untilIdle, self.fromStart)
+        options.allowsRealWrites = self.allowExternalWrites
         options.fixtures = Dictionary(ParameterDefinition.values(self.fixture).map { ($0.lowercased(), $1) }) { $1 }
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism

@@ -3,7 +3,18 @@ internal import Columns
 
 /// PostgreSQL's type modifiers, and its functions for quoting, bytes, JSON paths and angles in degrees.
 enum PostgresFunctions {
-    static let all: [ScalarFunction] = Self.conversions + Self.texts + Self.angles
+    static let all: [ScalarFunction] = Self.conversions + Self.lenientDates + Self.texts + Self.angles
+
+    /// The functions that give the ISO form of a date or a timestamp in any spelling, or NULL.
+    private static let lenientDates: [ScalarFunction] = DateOrder.allCases.map { order in
+        ScalarFunction(
+            "::\(order.rawValue.lowercased())?",
+            [.text],
+            .text,
+            [],
+            .text { row, output in order.rewrite(row.text(0), hasTime: true, to: &output) ? true : nil }
+        )
+    }
 
     private static let conversions: [ScalarFunction] = [
         ScalarFunction("::text", [.any], .text, [], .batch { $0.arguments[0].trimmedText($0.types[0]) }),

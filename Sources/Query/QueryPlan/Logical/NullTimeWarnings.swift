@@ -2,7 +2,7 @@ internal import Columns
 package import Expressions
 internal import Synchronization
 
-/// The warnings of a batch job about the rows that its windows and temporal joins omit because their time is NULL.
+/// The warnings of a batch job about the rows that its temporal joins omit because their time is NULL.
 ///
 /// Isolation: any thread.
 package final class NullTimeWarnings: Sendable {
@@ -20,15 +20,7 @@ package final class NullTimeWarnings: Sendable {
 
     /// Returns an equal expression that reports a warning if one of its values is NULL.
     package func watching(_ time: Expression, warning text: String) -> Expression {
-        var watched = time
-        watched.observer = ExternalFunction("watch_time", isVolatile: false) {
-            { batch throws(QueryError) in
-                let times = batch.columns[0]
-                if times.nulls != nil, (0..<times.count).contains(where: { times.isNull($0) }) { self.report(text) }
-                return times
-            }
-        }
-        return watched
+        time.observingNulls { self.report(text) }
     }
 
     private func report(_ text: String) {
@@ -36,5 +28,20 @@ package final class NullTimeWarnings: Sendable {
             state.receiver != nil && state.reported.insert(text).inserted ? state.receiver : nil
         }
         receiver?(text)
+    }
+}
+
+extension Expression {
+    /// Returns an equal expression that calls `body` for each batch in which one of its values is NULL.
+    func observingNulls(_ body: @escaping @Sendable () throws(QueryError) -> Void) -> Expression {
+        var watched = self
+        watched.observer = ExternalFunction("watch_time", isVolatile: false) {
+            { batch throws(QueryError) in
+                let times = batch.columns[0]
+                if times.nulls != nil, (0..<times.count).contains(where: { times.isNull($0) }) { try body() }
+                return times
+            }
+        }
+        return watched
     }
 }

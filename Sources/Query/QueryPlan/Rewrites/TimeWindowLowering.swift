@@ -7,11 +7,9 @@ struct TimeWindowLowering {
 
     func lower(_ plan: LogicalPlan, _ windowing: TimeWindowing) -> LogicalPlan {
         let column = windowing.time.columnID.map { " on '\(self.identifiers.names[$0])'" } ?? ""
-        let time = self.identifiers.nullTimes.watching(
-            windowing.time,
-            warning:
-                "a window\(column) omits rows whose time is NULL; to accept this, filter its input with IS NOT NULL"
-        )
+        let help: String = "filter its input with IS NOT NULL, or give such rows a time with coalesce"
+        let error = QueryError("null-time", "a window\(column) cannot place a row whose time is NULL", help: help)
+        let time: Expression = windowing.time.observingNulls { () throws(QueryError) in throw error }
         let rows = plan.input.filtered(time.isNullTest.negated)
         let (start, end) = (plan.addedColumns[0], plan.addedColumns[1])
         if windowing.local != nil, case let lag = self.identifiers.makeColumn("lag", .interval),

@@ -5,13 +5,13 @@ extension Binder {
     /// The number of bytes of a pattern that are examined, because all pairs of alternatives are compared.
     private static let examinedPatternBytes = 4_096
 
-    /// Warns if a pattern has an alternative that hides a longer one, which PostgreSQL would prefer.
+    /// Refuses a pattern that has an alternative that hides a longer one, which PostgreSQL would prefer.
     func checkAlternatives(of pattern: Expression, at range: Range<Int>?) {
         guard case .bytes(let bytes) = pattern.literalValue,
             let (short, long) = Self.hiddenAlternative(in: Array(bytes.prefix(Self.examinedPatternBytes)))
         else { return }
         let message = "the first alternative that matches is used, so '\(short)' hides '\(long)', unlike in PostgreSQL"
-        self.warn(QueryError("pattern-order", message, help: "write the longer alternative first", at: range))
+        self.doubt(QueryError("pattern-order", message, help: "write the longer alternative first", at: range))
     }
 
     private static func hiddenAlternative(in pattern: [UInt8]) -> (short: String, long: String)? {

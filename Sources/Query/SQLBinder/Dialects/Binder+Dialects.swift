@@ -20,14 +20,29 @@ extension Binder {
         if self.warningCodes.insert(warning.code).inserted { self.context.warn?(warning) }
     }
 
+    /// Records a reason to refuse the statement once it has been bound.
+    func doubt(_ error: QueryError) { self.firstDoubt = self.firstDoubt ?? error }
+
+    /// Throws the first doubt, except in a stream that resumes, whose state depends on the meaning that it has had.
+    func checkDoubts() throws(QueryError) {
+        guard let doubt = self.firstDoubt, self.context.refusesDoubts else { return }
+        guard self.context.identifiers.storedGeneration != nil else { throw doubt }
+        self.warn(doubt)
+    }
+
     /// Adapts a bound expression to the dialect.
     func inDialect(_ value: Expression, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let range = self.range(of: syntax)
         var value = self.trackingOrigin(of: value, syntax)
         guard self.dialect == .postgres else {
-            self.warnOfIgnoredFlag(in: value, syntax)
+            self.checkGlobalFlag(in: value, syntax)
             switch syntax.kind {
             case .compare, .isSame, .inList: return try self.adaptingLiterals(in: value, at: range)
+            case .cast(_, let isLenient)
+            where TypeModifier(syntax.typeName, value.type) == .uuid && self.normalisesUUIDs:
+                value = try self.modified(value, by: .uuid, isLenient: isLenient, at: range)
+                value.details.modifier = .providedUUID
+                return value
             default: return value
             }
         }
@@ -252,12 +267,12 @@ extension Binder {
         return query
     }
 
-    private func warnOfIgnoredFlag(in value: Expression, _ syntax: ExpressionSyntax) {
+    private func checkGlobalFlag(in value: Expression, _ syntax: ExpressionSyntax) {
         guard case .call(let call) = syntax.kind, call.name.key == "regexp_matches", value.arguments.count == 3,
             value.arguments[2].stringValue?.contains("g") == true
         else { return }
         let message = "regexp_matches returns a boolean, so the flag g has no effect"
         let help = "to get a row for each match, call it in FROM, or SET dialect = 'postgres'"
-        self.warn(QueryError("ignored-flag", message, help: help, at: self.range(of: syntax)))
+        self.doubt(QueryError("ignored-flag", message, help: help, at: self.range(of: syntax)))
     }
 }

@@ -16,18 +16,17 @@ extension TableReference {
     }
 }
 
-/// The warnings about text that Flink accepts with another meaning.
-///
-/// The results stay as they are, because a resumed job must not change its keys.
+/// The refusal of text that Flink accepts with another meaning, until `SET dialect` has chosen Weir's.
 extension Binder {
     private typealias Difference = (fact: String, advice: String)
 
     private var expectsFlink: Bool {
-        self.dialect == .weir && !self.nested.isInMacro
+        // A view from another text was checked when it was created.
+        !self.context.hasChosenDialect && self.dialect == .weir && !self.nested.isInMacro && self.substituteRange == nil
             && (self.hasFlinkTables || self.externalTables.keys.contains(where: \.hasFlinkOptions))
     }
 
-    /// Records the calls to which an expression applies the advice of their warnings.
+    /// Records the calls to which an expression applies the advice of their errors.
     func noteFlinkAdaptations(in syntax: ExpressionSyntax) {
         let names: [String]
         switch syntax.kind {
@@ -67,8 +66,16 @@ extension Binder {
     }
 
     private func report(_ difference: Difference, at range: Range<Int>?) {
-        let help = "for Flink's result, \(difference.advice)"
-        self.context.warn?(QueryError("flink-difference", "\(difference.fact), unlike in Flink", help: help, at: range))
+        let advice: String = "for Flink's result, \(difference.advice)"
+        let (fact, choice) = ("\(difference.fact), unlike in Flink", "for Weir's, start with SET dialect = 'weir'")
+        guard var doubt = self.firstDoubt else {
+            return self.doubt(QueryError("flink-difference", fact, help: "\(advice); \(choice)", at: range))
+        }
+        // One error lists all differences, because the setting accepts all of them.
+        guard doubt.code == "flink-difference", self.flinkFacts.insert(difference.fact).inserted, doubt.message != fact
+        else { return }
+        doubt.help += "; also, \(difference.fact) (\(advice))"
+        self.firstDoubt = doubt
     }
 
     private static func difference(of name: String, _ arguments: [Expression]) -> Difference? {
@@ -109,9 +116,9 @@ extension Binder {
         }
     }
 
-    /// Warns if a key or a value in the format `raw` is a number or a boolean, which Flink encodes in binary.
+    /// Refuses a key or a value in the format `raw` that is a number or a boolean, which Flink encodes in binary.
     func compareRawFormatsWithFlink(_ table: TableDefinition, _ syntax: TableSyntax) {
-        guard let reference = table.external, reference.hasFlinkOptions else { return }
+        guard let reference = table.external, reference.hasFlinkOptions, !self.context.hasChosenDialect else { return }
         func option(_ names: String...) -> String? {
             names.compactMap { reference.options[$0]?.text }.first?.lowercased()
         }

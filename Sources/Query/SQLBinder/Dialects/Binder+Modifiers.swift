@@ -7,12 +7,15 @@ extension TypeModifier {
     /// Creates the modifier that a connector or a materialized view has recorded in a field.
     init?(markedIn field: Field) {
         let isOfText = field.narrow == [.label] || field.narrow == [.opaque]
-        self.init(mark: field.type.innermostElement.isNested && !isOfText ? nil : field.narrow.first)
+        self.init(
+            mark: field.type.innermostElement.isNested && !isOfText ? nil : field.narrow.first,
+            rules: field.textRules
+        )
     }
 
     /// Returns the mark by which clients and materialized views know a column of a type.
     func mark(for type: SQLType) -> NarrowType? {
-        !type.isNested || self == .label || self == .opaque ? self.mark : nil
+        !type.isNested || self.textRules != nil ? self.mark : nil
     }
 
     init?(_ name: TypeName?, _ type: SQLType) {
@@ -137,6 +140,20 @@ extension Binder {
 
     func mark(of column: PlanColumn) -> NarrowType? { column.details.modifier?.mark(for: column.type) }
 
+    /// Whether the default dialect gives each UUID one spelling, which changes the keys in the state of older streams.
+    var normalisesUUIDs: Bool { self.usesGeneration(8) }
+
+    /// Returns a table of the default dialect with its `UUID` columns as the only modifiers that are enforced.
+    func enforcingUUIDs(of table: TableDefinition) -> TableDefinition {
+        guard table.dialect == .weir, table.modifiers.values.contains(.uuid), self.normalisesUUIDs else { return table }
+        var table: TableDefinition = table
+        table.modifiers = table.modifiers.filter {
+            $1.textRules != nil || [.uuid, .providedUUID, .providedNumber].contains($1)
+        }
+        table.dialect = .postgres
+        return table
+    }
+
     /// Converts the `UUID` and `CHAR(n)` columns of an external table to the form in which they are compared.
     func normalised(
         _ rows: BoundQuery,
@@ -157,13 +174,6 @@ extension Binder {
             input.columns[index].details = TypeDetails()
         }
         return BoundQuery(plan: self.replacingColumns(of: input, with: values), fields: rows.fields)
-    }
-
-    func warnIfLabel(_ value: Expression, at range: Range<Int>) {
-        guard value.modifier == .label else { return }
-        let message = "this value is ordered as text, although its type in PostgreSQL may have another order"
-        let help = "order an enum by array_position(ARRAY['low', 'high'], x), or write x || '' to order it as text"
-        self.warn(QueryError("text-order", message, help: help, at: range))
     }
 
     /// Records the dialect and the type modifiers of a new table.
@@ -191,7 +201,8 @@ extension Binder {
         if modifier == .plainNumeric { self.checkDigits(of: value, keptBy: field.type, at: range) }
         let source = try self.dialectConversion(value, to: field.type, at: range) ?? value
         let result = try self.converted(source, to: field.type, at: range)
-        return table.dialect == .postgres ? try self.modified(result, by: modifier, isStored: true, at: range) : result
+        let isEnforced: Bool = table.dialect == .postgres || modifier == .uuid && self.normalisesUUIDs
+        return isEnforced ? try self.modified(result, by: modifier, isStored: true, at: range) : result
     }
 
     /// Checks the plain `NUMERIC` columns that `COPY … FROM` fills.

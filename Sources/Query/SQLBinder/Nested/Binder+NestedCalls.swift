@@ -251,7 +251,7 @@ extension Binder {
             return element.isList || element == .null
                 ? .nested(name, [list], element.isList ? element : list.type) : nil
         case "list_sort", "list_grade_up":
-            try self.checkOrderable(list, at: range)
+            _ = try self.orderKey(list, at: range)
             let type = name == "list_sort" ? list.type : .list(.bigint)
             return Self.sortOptions(values.dropFirst()).map { .nested(name, [list] + $0, type) }
         case "list_zip", "_pairs":
@@ -312,9 +312,9 @@ extension Binder {
             let canAppend =
                 isListText || other.type == .null || [SQLType.list(.text), .list(.null)].contains(list.type)
             if other.type == .text, canAppend, !isListText, self.dialect == .weir, !self.nested.isInMacro,
-                self.nested.hasListLiteral || side == 0
+                self.nested.hasListLiteral || side == 0, !self.nested.hasListLiteral || other.literalValue != nil
             {
-                self.warnOfListAndText(appends: self.nested.hasListLiteral, at: self.range(of: syntax))
+                self.refuseListAndText(at: self.range(of: syntax))
             }
             guard self.nested.hasListLiteral || self.dialect == .postgres, canAppend else { return nil }
         }
@@ -325,12 +325,9 @@ extension Binder {
         return try self.builtIn("list_concat", operands, syntax, scope)
     }
 
-    private func warnOfListAndText(appends: Bool, at range: Range<Int>) {
-        let message =
-            appends
-            ? "|| adds this text to the list only because the statement has a list literal"
-            : "|| concatenates this text with the text of the list"
+    private func refuseListAndText(at range: Range<Int>) {
+        let message: String = "|| could add this text to the list, or concatenate it with the text of the list"
         let help = "write list_append or list_prepend to add an element, or cast the list to TEXT"
-        self.warn(QueryError("list-concatenation", message, help: help, at: range))
+        self.doubt(QueryError("list-concatenation", message, help: help, at: range))
     }
 }

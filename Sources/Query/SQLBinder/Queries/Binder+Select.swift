@@ -151,8 +151,7 @@ extension Binder {
             let value =
                 position < outputs.count
                 ? outputs[position].expression : try self.distinctKey(late.values[position], values, outputs, syntax)
-            if let written = syntax.expression { try self.checkOrderable(value, at: self.range(of: written)) }
-            keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
+            keys.append(try self.sortKey(value, syntax))
         }
         if !late.distinctOn.isEmpty {
             let partition = late.distinctOn.map { outputs[$0].expression }
@@ -174,8 +173,7 @@ extension Binder {
         var keys: [SortKey] = []
         for (position, syntax) in late.order {
             let value = late.values[position]
-            if let written = syntax.expression { try self.checkOrderable(value, at: self.range(of: written)) }
-            keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
+            keys.append(try self.sortKey(value, syntax))
         }
         return rows.sorted(by: keys)
     }

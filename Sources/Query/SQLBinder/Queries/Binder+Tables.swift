@@ -123,6 +123,7 @@ extension Binder {
         _ contents: (any Table)?,
         at range: Range<Int>
     ) throws(QueryError) -> BoundQuery {
+        let table: TableDefinition = self.enforcingUUIDs(of: table)
         if let contents { return self.declaring(table, for: self.scan(contents)) }
         if let reference = table.external {
             let stored = try self.normalised(self.scan(reference, at: range), of: table, at: range)

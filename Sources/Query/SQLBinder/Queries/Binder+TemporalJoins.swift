@@ -47,7 +47,7 @@ extension Binder {
             let versions = try self.versions(of: relation.plan, time.type), versions.ranks == nil
         else {
             guard isChanging else {
-                for table in tables where self.history(of: table) != nil { self.warnOfMissingVersions(of: table) }
+                for table in tables where self.history(of: table) != nil { self.refuseMissingVersions(of: table) }
                 if tables.contains(where: \.isDatabase) { self.context.identifiers.followsDatabases = true }
                 return relation.plan
             }
@@ -91,7 +91,7 @@ extension Binder {
             let columns = plan.columns.map(\.expression)
             let time = watermark.expression?.replacingColumns { id, _ in columns[id] } ?? columns[watermark.field]
             if let history = self.history(of: table) { return try self.versions(in: history, plan.columns, time, type) }
-            if self.context.resolver.lacksHistory(declared) { self.warnOfMissingVersions(of: table) }
+            if self.context.resolver.lacksHistory(declared) { self.refuseMissingVersions(of: table) }
             let keys = declared.primaryKey.map { columns[$0] }
             return try self.periods(of: plan, .table, keys: keys, order: [SortKey(time)], type)
         case .window(let window):
@@ -99,7 +99,7 @@ extension Binder {
                 first.isDescending, [.timestamp, .timestamptz].contains(first.expression.type)
             else { return nil }
             for table in plan.tables where self.history(of: table) != nil {
-                self.warnOfMissingVersions(of: table)
+                self.refuseMissingVersions(of: table)
             }
             var versions = try self.periods(of: plan.input, .view, keys: window.partition, order: window.order, type)
             versions.plan = versions.plan.adding(plan.addedColumns[0], .literal(.int64(1), .bigint))
@@ -153,10 +153,11 @@ extension Binder {
         return Versions(plan: plan, start: start, end: end)
     }
 
-    private func warnOfMissingVersions(of table: any Table) {
+    private func refuseMissingVersions(of table: any Table) {
         let name = self.declaration(of: table)?.tableName ?? table.summary
         let message = "the temporal join sees only the current rows of '\(name)', so earlier times find no version"
-        self.warn(QueryError("missing-versions", message, help: "join the table itself in a stream"))
+        let help: String = "join the table itself in a stream, or remove FOR SYSTEM_TIME AS OF to use its current rows"
+        self.doubt(QueryError("missing-versions", message, help: help))
     }
 
     private static let endOfTime = Scalar.int64(1 << 62)

@@ -96,6 +96,14 @@ extension Binder {
             arguments = self.adaptingLiterals([try self.reusable(arguments[0], scope), arguments[1]])
             return self.taken(try .makeCall(name.key, arguments, at: range), from: arguments[0])
         }
+        if ["greatest", "least"].contains(name.key) {
+            let keys: [Expression] = try self.comparedArguments(arguments, of: name.key, isDistinct: false, at: range)
+            if keys != arguments,
+                let label = self.label(ranked: try .makeCall(name.key, keys, at: range), like: keys[0])
+            {
+                return label
+            }
+        }
         if let first = Self.choices[name.key], arguments.count > first + 1, first == 0 || arguments.count == 3 {
             return try self.choice(name.key, arguments, from: first, at: range)
         }
@@ -185,7 +193,7 @@ extension Binder {
         var bound = try self.aggregateCall(call, syntax, scope)
         scope.clause = clause
         if ["min", "max", "arg_min", "arg_max"].contains(bound.function), let key = bound.arguments.last {
-            try self.checkOrderable(key, at: self.range(of: syntax))
+            _ = try self.orderKey(key, at: self.range(of: syntax))
         }
         let owner = self.owner(of: bound.expressions, scope)
         try self.useAggregate(at: syntax.range, owner)
@@ -230,6 +238,7 @@ extension Binder {
         if ["list", "array_agg"].contains(call.name.key), result.type == .json {
             return self.shaped(result, asListOf: bound.arguments.first)
         }
+        if let label = self.label(ranked: result, like: bound.arguments.first) { return label }
         guard Self.selectingAggregates.contains(bound.function) || Self.passingCalls.contains(bound.function) else {
             return result
         }
@@ -266,6 +275,7 @@ extension Binder {
             arguments = try self.readingFields(arguments, syntax.operands, as: name == "string_agg" ? .text : .double)
         }
         if name == "count", !call.isDistinct { arguments = try self.nullableFields(arguments, syntax.operands) }
+        arguments = try self.comparedArguments(arguments, of: name, isDistinct: call.isDistinct, at: range)
         var order = try self.sortKeys(call.order, at: syntax.range, scope)
         if call.isWithinGroup, !["string_agg", "listagg", "array_agg"].contains(name) {
             arguments = try self.orderedSetArguments(name, arguments, order, at: range)
@@ -345,10 +355,17 @@ extension Binder {
                 throw .unsupportedSyntax("ORDER BY ALL in a call", "list the keys", at: range)
             }
             let value = try self.clauseExpression(syntax, scope)
-            try self.checkOrderable(value, at: self.range(of: syntax))
-            keys.append(SortKey(value, isDescending: key.isDescending, areNullsFirst: key.areNullsFirst))
+            keys.append(try self.sortKey(value, key))
         }
         return keys
+    }
+
+    func sortKey(_ value: Expression, _ syntax: OrderSyntax) throws(QueryError) -> SortKey {
+        let key: Expression =
+            if let written = syntax.expression { try self.orderKey(value, at: self.range(of: written)) } else {
+                try self.comparisonKeys([value], isOrdering: true, at: nil)[0]
+            }
+        return SortKey(key, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst)
     }
 
     private func groupingCall(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {

@@ -53,7 +53,8 @@ extension Binder {
                 scope
             )
         case .isSame:
-            for pair in zip(rows[0], rows[1]).map({ self.adaptingLiterals([$0, $1]) }) {
+            for operands in zip(rows[0], rows[1]).map({ self.adaptingLiterals([$0, $1]) }) {
+                let pair: [Expression] = try self.comparisonKeys(operands, isOrdering: false, at: range)
                 tests.append(try .makeIsSame(pair[0], pair[1], at: range))
             }
             return .all(tests)
@@ -61,7 +62,8 @@ extension Binder {
             var tested: [Expression] = []
             for value in rows[0] { tested.append(try self.reusable(value, scope)) }
             if tested.count == 1 {
-                let values = self.adaptingLiterals(tested + rows.dropFirst().map { $0[0] })
+                let operands: [Expression] = self.adaptingLiterals(tested + rows.dropFirst().map { $0[0] })
+                let values: [Expression] = try self.comparisonKeys(operands, isOrdering: false, at: range)
                 return try .makeInList(values[0], Array(values.dropFirst()), at: range)
             }
             for item in rows.dropFirst() { tests.append(try self.compare(tested, .equal, item, at: range, scope)) }

@@ -200,10 +200,18 @@ extension Binder {
             if let cast = try self.systemCast(operands[0], to: type, isLenient: isLenient, syntax, scope) {
                 return cast
             }
+            if type == .text, operands[0].type == .text, operands[0].modifier?.mark == .opaque {
+                return try .makeCall("||", [operands[0], .literal(.text(""), .text)], at: range)
+            }
             if type == .text, let text = try self.arrayText(operands[0], syntax, scope) { return text }
             if let cast = try self.dialectCast(operands[0], to: type, isLenient: isLenient, syntax) { return cast }
             let values = type == .text ? try self.readingFields(operands, syntax.operands, as: .text) : operands
-            return try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
+            let cast: Expression = try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
+            guard isLenient, values[0].type == .text, type.isPointInTime, self.usesGeneration(8) else { return cast }
+            // The lenient kernel knows only the spellings that start with the year.
+            let text: Expression = try .makeCall("::\(TimeContext.current.dateOrder.rawValue)?", values, at: range)
+            return try Expression.makeCall("coalesce", [cast, .makeCast(text, to: type, isLenient: true, at: range)])
+                .folded()
         case .element where operands[0].type == .text && operands[1].type.isInteger:
             return try self.builtIn("list_extract", operands, syntax, scope)
         case .element: return try self.part(operands[1], of: operands[0], at: range, scope)

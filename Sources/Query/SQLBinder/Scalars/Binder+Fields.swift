@@ -34,10 +34,13 @@ extension Binder {
         return results
     }
 
-    /// Throws if a value is JSON, because JSON text does not sort by value: 10 would precede 9.
-    func checkOrderable(_ value: Expression, at range: Range<Int>) throws(QueryError) {
-        self.warnIfLabel(value, at: range)
-        guard self.typedValue(value).type.contains(where: { $0 == .json }) else { return }
+    /// Returns the key by which a value is ordered.
+    ///
+    /// - Throws: An error if the value is JSON, because JSON text does not sort by value: 10 would precede 9.
+    func orderKey(_ value: Expression, at range: Range<Int>) throws(QueryError) -> Expression {
+        guard self.typedValue(value).type.contains(where: { $0 == .json }) else {
+            return try self.comparisonKeys([value], isOrdering: true, at: range)[0]
+        }
         throw QueryError(
             "type-mismatch",
             "JSON values cannot be ordered",
@@ -52,12 +55,12 @@ extension Binder {
         isOrdering: Bool,
         at range: Range<Int>
     ) throws(QueryError) -> [Expression] {
-        for value in operands where isOrdering { self.warnIfLabel(value, at: range) }
+        let operands: [Expression] = try self.comparisonKeys(operands, isOrdering: isOrdering, at: range)
         guard isOrdering || operands.contains(where: \.type.isNested) else { return operands }
         let values = operands.map(self.typedValue)
         guard values.contains(where: \.type.isNested) else { return operands }
         for value in values where isOrdering {
-            try self.checkOrderable(value, at: range)
+            _ = try self.orderKey(value, at: range)
             guard value.type == .text, value.literalValue == nil else { continue }
             throw QueryError(
                 "type-mismatch",

@@ -43,7 +43,7 @@ extension Binder {
 
     private func commonModifier(of values: [Expression]) -> TypeModifier? {
         // These promise nothing about the stored text, so one value suffices.
-        if let lasting = values.lazy.compactMap(\.modifier).first(where: { $0 == .jsonb || $0 == .label }) {
+        if let lasting = values.lazy.compactMap(\.modifier).first(where: { $0 == .jsonb || $0.mark == .label }) {
             return lasting
         }
         let modifiers = Set(values.lazy.filter { !$0.isUntyped && !$0.isAbsent }.map(\.modifier))
@@ -108,7 +108,7 @@ extension Binder {
 
     /// Converts the string literals and `VARCHAR`s among compared values to the form of a `UUID` or a `CHAR`.
     func adaptingLiterals(_ values: [Expression]) -> [Expression] {
-        self.warnOfUncheckedUUID(among: values)
+        let values: [Expression] = self.normalisingUUID(among: values)
         let marks: [NarrowType?] = self.dialect == .postgres ? [.uuid, .padded] : [.uuid]
         guard let typed = values.first(where: { marks.contains($0.modifier?.mark) }), let modifier = typed.modifier
         else { return values }
@@ -121,17 +121,21 @@ extension Binder {
         return adapted != values && self.usesGeneration(3) ? adapted : values
     }
 
-    /// Warns if a UUID that keeps the spelling of its source is compared with a literal in an unusual spelling.
-    private func warnOfUncheckedUUID(among values: [Expression]) {
-        guard values.contains(where: { $0.columnID != nil && $0.narrow == [.uuid] && $0.modifier == nil }),
-            let literal = values.first(where: { value in
-                value.type == .text && value.isUntyped
-                    && ((try? self.adapted(value, to: .uuid, .text, at: nil)) ?? value) != value
-            })
-        else { return }
-        let message = "this UUID column is compared as text, so the literal matches only values with the same spelling"
-        let help = "write the literal in lower case with hyphens, and compare it with lower(column) if the input varies"
-        self.warn(QueryError("uuid-spelling", message, help: help, at: literal.range))
+    /// Gives one spelling to a UUID that keeps the spelling of its source, if it is compared with literals.
+    private func normalisingUUID(among values: [Expression]) -> [Expression] {
+        let isUnchecked = { (value: Expression) in
+            value.type == .text && value.narrow == [.uuid] && value.modifier == nil
+        }
+        guard values.contains(where: { $0.columnID != nil && isUnchecked($0) }), values.contains(where: \.isUntyped),
+            self.normalisesUUIDs
+        else { return values }
+        return values.map { value in
+            guard value.columnID != nil, isUnchecked(value), let text = try? Expression.makeCall("::uuid?", [value])
+            else {
+                return value
+            }
+            return text.with(TypeDetails(modifier: .providedUUID, narrow: [.uuid]))
+        }
     }
 
     /// Adapts the literals of a comparison of text, in which the PostgreSQL dialect refuses an invalid UUID.

@@ -22,16 +22,11 @@ extension Binder {
         return table
     }
 
-    /// Reports an `OPTIONS` hint after the name of a view, where it has no effect.
-    ///
-    /// It is an error in a stream.
+    /// Refuses an `OPTIONS` hint after the name of a view, where it would have no effect.
     func checkHint(after name: Name, of relation: Relation) throws(QueryError) {
-        guard case .shared = relation.plan.operation else { return }
-        let options = self.isUnbounded ? try self.hintedOptions(after: name) : try? self.hintedOptions(after: name)
-        guard let range = options?.first?.name.range else { return }
-        let help = "move it to the view's table"
-        guard !self.isUnbounded else { throw .unsupportedSyntax("the hint OPTIONS on a view", help, at: range) }
-        self.warn(QueryError("ignored-hint", "the hint OPTIONS has no effect on a view", help: help))
+        guard case .shared = relation.plan.operation, let range = try self.hintedOptions(after: name).first?.name.range
+        else { return }
+        throw .unsupportedSyntax("the hint OPTIONS on a view", "move it to the view's table", at: range)
     }
 
     private func hintedOptions(after name: Name) throws(QueryError) -> [OptionSyntax] {

@@ -20,7 +20,8 @@ extension Binder {
         var rows = self.declaring(table.fields, for: rows)
         for (position, field) in rows.fields.enumerated() {
             guard let modifier = table.modifiers[field.name],
-                table.enforcesModifiers || [.providedUUID, .providedNumber, .label, .opaque].contains(modifier)
+                table.enforcesModifiers || modifier.textRules != nil
+                    || [.providedUUID, .providedNumber].contains(modifier)
             else { continue }
             rows.plan.columns[position].details.modifier = modifier
         }
@@ -73,7 +74,7 @@ extension Binder {
     ///
     /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet or Avro.
     private func narrowed(_ rows: BoundQuery, for destination: TableReference?, declared: [Field]?) -> BoundQuery {
-        self.warnOfOpaqueValues(in: rows.plan)
+        self.checkOpaqueValues(in: rows.plan)
         var inference = NarrowTypeInference(self.context.identifiers)
         let plan = inference.rewrite(rows.plan)
         let storesTypes = destination?.storesTypes == true
@@ -103,6 +104,7 @@ extension Binder {
         for (index, column) in rows.plan.columns.enumerated() {
             let isUUID = !inference.hasUncheckedUUIDs && column.type == .text && fields[index].narrow == [.uuid]
             self.context.record.marks[index] = isUUID ? .uuid : self.mark(of: column)
+            self.context.record.textRules[index] = column.details.modifier?.textRules
         }
         guard isChanged, self.usesGeneration(2) else {
             fields = rows.fields

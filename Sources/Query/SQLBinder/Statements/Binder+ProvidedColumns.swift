@@ -42,7 +42,7 @@ extension Binder {
         var table = table
         // A declaration as text does not give a value of a database the rules of text.
         for field in schema.fields where columns == nil && schema.hasDefaults && table.modifiers[field.name] == nil {
-            guard let modifier = TypeModifier(markedIn: field), [.label, .opaque].contains(modifier) else { continue }
+            guard let modifier = TypeModifier(markedIn: field), modifier.textRules != nil else { continue }
             table.modifiers[field.name] = modifier
         }
         for (index, field) in schema.fields.enumerated() where schema.hasDefaults && table.fields.isEmpty {
@@ -57,6 +57,7 @@ extension Binder {
             schema = schema.selecting(try self.positions(of: columns, in: table).sorted())
             table.external?.watermark = nil
         }
+        table.external?.hasFoundKey = columns != nil && isOfDatabase && table.primaryKey.isEmpty
         (table.fields, table.primaryKey) = (schema.fields, schema.primaryKey)
         let options = table.external?.options ?? [:]
         let skips = options["on_error"]?.text?.lowercased() == "skip" || options["dead_letter_table"] != nil
@@ -158,7 +159,8 @@ extension Binder {
     ) throws(QueryError) -> TableReference {
         var (declared, result) = (destination, destination)
         declared.fields = rows.fields
-        result.primaryKey = try self.schema(of: declared, isWritten: true, at: range)?.primaryKey ?? []
+        let schema: RowSchema? = try self.schema(of: declared, isWritten: true, at: range)
+        (result.primaryKey, result.hasFoundKey) = (schema?.primaryKey ?? [], schema?.hasDefaults == true)
         return result
     }
 }

@@ -13,6 +13,7 @@ extension BindingContext {
                 let binder = Binder(self, source: statement.source)
                 let bound = binder.withNarrowTypes(try binder.statement(statement))
                 if let query = bound.query { binder.warnOfQuotedText(in: query.plan) }
+                try binder.checkDoubts()
                 let marked = binder.nested.hasOuterJoin ? binder.nested.rowTables : []
                 guard !marked.isEmpty || binder.nested.storesSampledShapes else { return bound }
                 // `FROM` is bound before it is known which tables need a marker column or a complete sample.
@@ -32,9 +33,7 @@ extension BindingContext {
 extension Binder {
     fileprivate func statement(_ statement: Statement) throws(QueryError) -> BoundStatement {
         try self.loadStoredFunctions(for: statement)
-        if let warning = SQLParser.warning(aboutHintsIn: statement.source[statement.rangeWithHint]) {
-            self.warn(warning)
-        }
+        if let error = SQLParser.error(aboutHintsIn: statement.source[statement.rangeWithHint]) { self.doubt(error) }
         switch statement.kind {
         case .query(let query): return .query(try self.result(query))
         case .createTable(let creation, let table):

@@ -26,7 +26,7 @@ extension SQLParser {
     }
 
     /// Throws if the text has a hint that would change the result of a stream, but that is not applied.
-    package static func refuseHints(in bytes: [UInt8]) throws(QueryError) {
+    package static func refuseHints(in bytes: [UInt8], mayHaveState: Bool = true) throws(QueryError) {
         let hints = try Lexer.hints(in: bytes)
         guard !hints.isEmpty else { return }
         let tokens = try Lexer.tokens(of: bytes)
@@ -37,7 +37,7 @@ extension SQLParser {
             }.map { Int($0.1.end) }
         )
         for range in hints {
-            if Self.mentions("state_ttl", bytes[range]) {
+            if mayHaveState, Self.mentions("state_ttl", bytes[range]) {
                 throw .unsupportedSyntax("the hint STATE_TTL", "use SET state_ttl", at: range)
             }
             let previous = bytes[..<range.lowerBound].lastIndex { $0 > 0x20 } ?? 0
@@ -47,13 +47,13 @@ extension SQLParser {
         }
     }
 
-    /// Returns a warning if the text has a hint that is misspelt or is not applied.
-    package static func warning(aboutHintsIn text: ArraySlice<UInt8>) -> QueryError? {
+    /// Returns an error if the text has an `OPTIONS` hint that is misspelt or misplaced, because it selects the input.
+    package static func error(aboutHintsIn text: ArraySlice<UInt8>) -> QueryError? {
         guard text.indices.contains(where: { text[$0] == UInt8(ascii: "/") && text[$0...].starts(with: "/*+".utf8) })
         else { return nil }
         let bytes = Array(text)
-        do { try Self.refuseHints(in: bytes) } catch {
-            return QueryError("ignored-hint", error.message + ", so it has no effect", help: error.help)
+        do { try Self.refuseHints(in: bytes, mayHaveState: false) } catch {
+            return QueryError(error.code, error.message, help: error.help)
         }
         for range in (try? Lexer.hints(in: bytes)) ?? [] {
             let name = String(decoding: bytes[range].dropFirst(3), as: UTF8.self).uppercased().drop(
@@ -61,7 +61,7 @@ extension SQLParser {
             )
             .prefix { $0.isLetter || $0 == "_" }
             guard name != "OPTIONS", Spelling.nearest(to: String(name), among: ["OPTIONS"]) != nil else { continue }
-            return QueryError("ignored-hint", "the hint \(name) has no effect", help: Self.hintHelp)
+            return QueryError("syntax", "there is no hint \(name)", help: Self.hintHelp)
         }
         return nil
     }

@@ -194,6 +194,7 @@ extension Field {
         unnamed.name = ""
         unnamed.write(to: &writer)
         [self].writeNarrowTypes(to: &writer)
+        [self].writeTextRules(to: &writer)
         let digits = writer.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         return JSONValue(["name": .string(self.name), "type": .string(digits)])
     }
@@ -209,7 +210,7 @@ extension JSONValue {
             }
             var reader = MessageReader(bytes)
             guard let name = column.string("name"), var field = try? [Field(from: &reader)],
-                (try? field.readNarrowTypes(from: &reader)) != nil
+                (try? field.readNarrowTypes(from: &reader)) != nil, (try? field.readTextRules(from: &reader)) != nil
             else { return nil }
             field[0].name = name
             fields += field

@@ -165,10 +165,11 @@ struct PlannedStreamQuery: PlannedStream {
         return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 
-    var updatesResult: Bool {
-        self.lowered.query.stages.contains { stage in
-            guard case .sink(let side, let mode) = stage.operation else { return false }
-            return self.outputs[side].destination == nil && mode != .append
+    var updatesResult: Bool { self.updatedSides.contains { self.outputs[$0].destination == nil } }
+
+    private var updatedSides: [Int] {
+        self.lowered.query.stages.compactMap { stage in
+            if case .sink(let side, let mode) = stage.operation, mode != .append { side } else { nil }
         }
     }
 
@@ -215,6 +216,9 @@ struct PlannedStreamQuery: PlannedStream {
             plan.fingerprints.merge(self.explained.fingerprints) { $1 }
             for stage in self.lowered.query.stages where stage.growth != nil {
                 plan.fingerprints[stage.name]?[CodeFingerprint.lookupRows] = lookups.fingerprint
+                guard query.usesLookupKeys, draft.view == nil else { continue }
+                plan.fingerprints[CodeFingerprint.owner(stage.name), default: [:]][CodeFingerprint.lookupKeys] =
+                    lookups.fingerprint
             }
             return try CompiledStream(
                 plan,
@@ -319,7 +323,7 @@ struct PlannedStreamQuery: PlannedStream {
         let sinks = zip(self.draft.outputs, self.outputs).map { output, planned in
             (name: output.name, storages: output.fields.map(\.type.storage), destination: planned.destination)
         }
-        let deadLetters = self.deadLetters
+        let (deadLetters, updated) = (self.deadLetters, self.updatedSides.map { self.draft.outputs[$0].name })
         return { () throws(ConnectorError) in
             let open = { (call: ConnectorSettings) throws(ConnectorError) in
                 let replaces = overwrites && SQLConnector(call.name, among: connectors.listed).traits.resource == .files
@@ -332,7 +336,8 @@ struct PlannedStreamQuery: PlannedStream {
                         sink: ResultSink(result: result, storages: storages, errors: errors)
                     )
                 }
-                return StreamEndpoints.Side(name: name, sink: try destination.makeSink(open))
+                let sink: any StreamSink = try destination.makeSink(isUpdated: updated.contains(name), open)
+                return StreamEndpoints.Side(name: name, sink: sink)
             }
             let unused = ResultSink(result: nil, storages: [], errors: errors)
             let sources = try Self.sources(lowered, connectors)

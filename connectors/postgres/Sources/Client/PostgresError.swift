@@ -51,6 +51,8 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
     static let undefinedColumn = "42703"
     static let otherKey = "42P10"
 
+    static let duplicateKey: String = "23505"
+
     /// Returns the advice for a foreign key between two sinks, whose names are in SQL syntax.
     static func advice(forForeignKey name: String, of table: String) -> String {
         "each sink commits separately, so if the job writes both tables, run ALTER TABLE \(table) DROP CONSTRAINT \(name)"

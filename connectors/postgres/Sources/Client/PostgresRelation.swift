@@ -33,7 +33,10 @@ struct PostgresColumn: Hashable, Sendable {
         let isOtherType = self.type.builtin == nil && !["name", "\"char\""].contains(self.type.name)
         guard self.isNondeterministic || isOtherType, field.type.leaves == [.text] else { return field }
         var field = field
-        field.narrow = [self.type.isEnum ? .label : .opaque]
+        field.narrow = [self.type.labels == nil ? .opaque : .label]
+        field.textRules =
+            self.type.labels.map(TextRules.labels)
+            ?? (self.type.isCaseless ? .caseless : self.type.hasCanonicalText ? .canonical : .unknown)
         return field
     }
 
@@ -172,19 +175,25 @@ extension PostgresConnection {
                 dimensions + (typtype <> 'd')::int, depth + 1
               FROM steps JOIN pg_catalog.pg_type t ON t.oid = type
               WHERE typtype = 'd' OR typinput = 'pg_catalog.array_in'::regproc AND typdelim = ',' AND dimensions = 0)
-            SELECT DISTINCT ON (place) name, type, modifier, dimensions, (SELECT typtype FROM pg_catalog.pg_type WHERE oid = type)
-            FROM steps ORDER BY place, depth DESC
+            SELECT DISTINCT ON (place) name, type, modifier, dimensions, typtype, typname
+            FROM steps LEFT JOIN pg_catalog.pg_type t ON t.oid = type ORDER BY place, depth DESC
             """
-        return zip(references, try self.rows(query, width: 5)).map { reference, row in
+        return try zip(references, try self.rows(query, width: 6)).map { reference, row throws(PostgresError) in
             let base = PostgresType.Reference(oid: UInt32(row[1]) ?? 0, modifier: Int32(row[2]) ?? -1)
             return PostgresType(
                 name: row[0],
                 declared: reference,
                 base: base,
                 dimensions: row[3] == "0" ? 0 : 1,
-                isEnum: row[4] == "e"
+                baseName: row[5],
+                labels: row[4] == "e" ? try self.labels(ofEnum: base.oid) : nil
             )
         }
+    }
+
+    private func labels(ofEnum type: UInt32) throws(PostgresError) -> [String] {
+        let query: String = "SELECT enumlabel FROM pg_catalog.pg_enum WHERE enumtypid = \(type) ORDER BY enumsortorder"
+        return try self.rows(query, width: 1).map { $0[0] }
     }
 
     /// Throws an error that names the GRANT statement unless the role has the privileges on a table.

@@ -157,7 +157,12 @@ final class MarkedSession {
                 try connection.execute("ROLLBACK")
                 return marker == number ? .wasDelivered : .markerAbove(marker)
             }
-            var loader = try TableLoader(self.target.address, connection)
+            let table: TargetTable = try self.target.table()
+            var loader = try TableLoader(
+                self.target.address,
+                key: table.schema.isUpserted ? table.keyNames : [],
+                connection
+            )
             try self.witness?.check(self.target.address, in: markers, writes: true, connection)
             try loader.load(next)
             try connection.execute("UPDATE \(markers) SET checkpoint = \(number) WHERE id = \(self.id); COMMIT")

@@ -27,7 +27,8 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
         let table: TargetTable
         do { table = try self.target.table() } catch { throw self.target.error(error) }
         let key: [Int] = table.schema.primaryKey
-        return !key.isEmpty && !key.contains { table.columns[$0].hasDefault || table.columns[$0].isGenerated }
+        return table.schema.isUpserted
+            && !key.contains { table.columns[$0].hasDefault || table.columns[$0].isGenerated }
     }
 
     var recordForm: OutputForm { .lines }

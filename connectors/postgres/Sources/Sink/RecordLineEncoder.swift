@@ -333,7 +333,7 @@ private struct RecordMapper {
 
     private mutating func write(_ requested: LineLayout.Action) throws(PostgresError) {
         let key = self.table.schema.primaryKey
-        var action = requested == .upsert && key.isEmpty ? .append : requested
+        var action = requested == .upsert && !self.table.schema.isUpserted ? .append : requested
         for column in key where action != .truncate && self.row[column]?[0] ?? UInt8(ascii: "n") == UInt8(ascii: "n") {
             // A row whose key the server generates is always new.
             guard !self.appliesChanges, self.row[column] == nil, self.table.columns[column].hasDefault else {

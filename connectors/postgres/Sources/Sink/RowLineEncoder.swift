@@ -20,7 +20,7 @@ final class RowLineEncoder: RowEncoder, TableEncoder {
     private var lines: LineBuffer
 
     init(_ schema: RowSchema, summary: String, skipsErrors: Bool) {
-        let count = schema.primaryKey.count
+        let count: Int = schema.isUpserted ? schema.primaryKey.count : 0
         self.order = schema.primaryKey + schema.fields.indices.filter { !schema.primaryKey.contains($0) }
         self.fields = self.order.map { schema.fields[$0] }
         let names = self.fields.map(\.name)

@@ -14,6 +14,9 @@ struct TableLoader {
 
     /// Whether COPY has the same effect as INSERT, which is not so for views, rules and row-level security.
     private let acceptsCopy: Bool
+
+    /// The key by which the sink replaces rows, which may have been declared after their output was stored.
+    private let key: [String]
     private var deadLetters: String?
     private var chunk = LineChunk()
     private var outgoing = TextWriter()
@@ -22,8 +25,8 @@ struct TableLoader {
     /// The number of skipped rows, and the reason for the first of them.
     private(set) var skipped = (count: 0, reason: "")
 
-    init(_ address: TableAddress, _ connection: PostgresConnection) throws(PostgresError) {
-        (self.address, self.connection) = (address, connection)
+    init(_ address: TableAddress, key: [String], _ connection: PostgresConnection) throws(PostgresError) {
+        (self.address, self.key, self.connection) = (address, key, connection)
         // The table is looked up for each transaction, because it may be altered while a stream runs.
         self.table = try connection.relation(named: address.name)
         self.arbiters = try connection.keys(
@@ -60,7 +63,8 @@ struct TableLoader {
     /// keys that the server considers equal although their text differs.
     private mutating func apply(_ range: Range<Int>) throws(PostgresError) {
         // Many savepoints in one transaction slow the server down, and COPY's own error shows the row.
-        let isDivisible = self.address.skipsErrors || self.chunk.layouts.contains { $0.action != .append }
+        let actions: [LineLayout.Action] = self.chunk.layouts.map { self.applied($0).action }
+        let isDivisible: Bool = self.address.skipsErrors || actions.contains { $0 != .append }
         let skipped = self.skipped
         do {
             try self.connection.whileWaiting(.zero)
@@ -70,6 +74,10 @@ struct TableLoader {
         } catch {
             // These are duplicate keys, invalid data, violated constraints, oversized values and errors of triggers.
             guard ["21", "22", "23", "44", "54000", "P0"].contains(where: error.code.hasPrefix) else { throw error }
+            var error: PostgresError = error
+            if error.code == PostgresError.duplicateKey, !actions.contains(.upsert) {
+                error.help = "to replace rows, declare the table's PRIMARY KEY, or set the option key (:key)"
+            }
             guard isDivisible else { throw error.refusing(error.context.isEmpty ? "one of the rows" : error.context) }
             try self.connection.execute("ROLLBACK TO chunk; RELEASE chunk")
             self.skipped = skipped
@@ -91,12 +99,26 @@ struct TableLoader {
         try self.connection.execute("INSERT INTO \(table) (failed_at, target, record, error) VALUES (now(), \(values))")
     }
 
+    /// Returns the layout of the statement for stored rows, whose columns may then have another order.
+    private func applied(_ layout: LineLayout) -> LineLayout {
+        guard layout.action == .append, !self.key.isEmpty else { return layout }
+        let columns: [PostgresColumn] = self.table.columns
+        let names: [String] = layout.names.map { name in (try? columns[columns.position(named: name)].name) ?? name }
+        guard self.key.allSatisfy(names.contains) else { return layout }
+        return LineLayout(
+            action: .upsert,
+            keyCount: self.key.count,
+            names: self.key + names.filter { !self.key.contains($0) }
+        )
+    }
+
     private mutating func apply(_ group: LineChunk.Group) throws(PostgresError) {
-        let (columns, target) = (self.table.columns, self.table.quoted)
-        let names = try group.layout.names.map { name throws(PostgresError) in
-            columns[try columns.position(named: name)].name
+        let (columns, target, layout) = (self.table.columns, self.table.quoted, self.applied(group.layout))
+        func resolved(_ names: [String]) throws(PostgresError) -> [String] {
+            try names.map { name throws(PostgresError) in columns[try columns.position(named: name)].name }
         }
-        switch group.layout.action {
+        let names: [String] = try resolved(layout.names)
+        switch layout.action {
         case .reject:
             for row in group.rows {
                 let values = LineLayout.values(in: self.chunk.line(Int(row))).map { $0 ?? "" }
@@ -107,16 +129,20 @@ struct TableLoader {
         case .append where self.acceptsCopy: try self.copy(group.rows, names, to: target)
         case .append, .delete, .upsert:
             // Each new temporary table grows the catalogue, so it is reused unless other clients share the session.
-            let definition = columns.map { "\(Quoted.name($0.name)) \($0.type.name)" }.joined(separator: ", ")
+            let key = StagedKey(names.prefix(layout.keyCount), among: columns)
+            let definition = columns.map { "\(Quoted.name($0.name)) \(key.type(of: $0))" }.joined(separator: ", ")
             let stage = "pg_temp.weir_stage_\(UInt(bitPattern: definition.hashValue))"
             let ending = self.connection.isPooled ? "DROP" : "DELETE ROWS"
             let create = "CREATE TEMPORARY TABLE IF NOT EXISTS \(stage) (\(definition)) ON COMMIT \(ending)"
             try self.connection.execute(
                 exchange(&self.isStageUsed, with: true) ? "\(create); TRUNCATE \(stage)" : create
             )
-            try self.copy(group.rows, names, to: stage)
-            if group.layout.action == .upsert { try self.checkIdentities(group.layout, names, in: stage) }
-            try self.connection.execute(self.statement(group.layout, names, from: stage))
+            try self.copy(group.rows, resolved(group.layout.names), to: stage)
+            if layout.action == .upsert {
+                try key.checkCollisions(in: stage, with: target, self.connection)
+                try self.checkIdentities(layout, names, in: stage)
+            }
+            try self.connection.execute(self.statement(layout, names, by: key, from: stage))
         }
     }
 
@@ -136,11 +162,12 @@ struct TableLoader {
         }
     }
 
-    private func statement(_ layout: LineLayout, _ names: [String], from stage: String) -> String {
+    private func statement(_ layout: LineLayout, _ names: [String], by staged: StagedKey, from stage: String) -> String
+    {
         let (target, list, key) = (self.table.quoted, Quoted.names(names), Array(names.prefix(layout.keyCount)))
         let insert = "INSERT INTO \(target) AS t (\(list)) OVERRIDING SYSTEM VALUE SELECT \(list) FROM \(stage)"
         guard layout.action != .append else { return insert }
-        let matches = key.map(Quoted.name).map { "t.\($0) = excluded.\($0)" }.joined(separator: " AND ")
+        let matches: String = staged.matches(isSpeltAlike: layout.action == .delete)
         // Without statistics, the server may scan the whole table to join a few rows.
         let analyse = "ANALYZE \(stage) (\(Quoted.names(key)))"
         guard layout.action != .delete else {

@@ -1,12 +1,11 @@
 internal import Columns
 internal import ConnectorKit
-internal import Synchronization
 
 /// A table that has been checked for writing.
 struct TargetTable: Sendable {
     let relation: PostgresRelation
 
-    /// The columns that the job may write, and the key by which it upserts.
+    /// The columns that the job may write, and their key.
     private(set) var schema: RowSchema
 
     /// The server's column for each field of the schema.
@@ -21,7 +20,12 @@ struct TargetTable: Sendable {
         )
     }
 
-    init(_ address: TableAddress, declared: RowSchema?, _ connection: PostgresConnection) throws(PostgresError) {
+    init(
+        _ address: TableAddress,
+        declared: RowSchema?,
+        replacesRows: Bool = true,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) {
         do { self.relation = try connection.relation(named: address.name) } catch {
             guard error.code == "42P01", error.help.isEmpty else { throw error }
             throw PostgresError(
@@ -60,6 +64,7 @@ struct TargetTable: Sendable {
         for index in columns.indices where declared == nil && !self.schema.primaryKey.contains(index) {
             self.schema.fields[index] = columns[index].writtenField
         }
+        self.schema.replacesRows = replacesRows
         try self.checkKey(isRequired: address.call.boolean("changes") == true, connection)
     }
 
@@ -81,7 +86,7 @@ struct TargetTable: Sendable {
 
     /// Throws an error that names the GRANT statement unless the role may write the columns.
     func checkPrivileges(mayDelete: Bool, _ connection: PostgresConnection) throws(PostgresError) {
-        let isKeyed = !self.schema.primaryKey.isEmpty
+        let isKeyed: Bool = self.schema.isUpserted
         let privileges = isKeyed ? ["SELECT", "INSERT", "UPDATE"] + (mayDelete ? ["DELETE"] : []) : ["INSERT"]
         try connection.require(privileges, on: self.relation, columns: self.columns.map(\.name))
         let role = Quoted.name(connection.user)
@@ -127,6 +132,11 @@ struct TargetTable: Sendable {
     }
 }
 
+extension RowSchema {
+    /// Whether rows are upserted instead of being inserted.
+    var isUpserted: Bool { self.replacesRows && !self.primaryKey.isEmpty }
+}
+
 extension PostgresRelation {
     /// The condition on `pg_index` for an index that makes its columns a key of the whole table.
     static let uniqueIndex = "indisunique AND indisvalid AND indpred IS NULL"
@@ -145,74 +155,6 @@ extension PostgresType {
         case .integer, .bigint: source.isInteger || source.isDecimal && source.scale == 0
         case .timestamp, .timestamptz: [.date, .timestamp, .timestamptz].contains(source)
         default: self.scalarType.isNumeric && source.isNumeric
-        }
-    }
-}
-
-/// The destination that the batch sink and the stream sink have in common.
-final class SinkTarget: Sendable {
-    let address: TableAddress
-
-    /// The schema of the written rows, or nil if the job writes the records of FluentAI.
-    let schema: RowSchema?
-    private let checked = Mutex<TargetTable?>(nil)
-
-    init(_ address: TableAddress, schema: RowSchema?) {
-        self.address = address
-        self.schema = schema
-    }
-
-    func error(_ error: PostgresError) -> ConnectorError { error.connectorError("write to \(self.address)") }
-
-    /// Checks the table and the role's privileges, and creates the tables for markers and dead letters.
-    func prepare(isStream: Bool) throws(ConnectorError) {
-        let mayDelete = self.schema == nil ? self.address.call.boolean("changes") == true : isStream
-        do {
-            let table = try self.address.outage.connected { connection throws(PostgresError) in
-                let table = try TargetTable(self.address, declared: self.schema, connection)
-                try table.checkPrivileges(mayDelete: mayDelete, connection)
-                try HelperTable.markers(beside: table.relation).prepare(connection)
-                try HelperTable.deadLetters(of: self.address)?.prepare(connection)
-                return table
-            }
-            self.checked.withLock { $0 = table }
-        } catch {
-            throw self.error(error)
-        }
-    }
-
-    /// Returns the table as ``prepare(isStream:)`` has found it.
-    func table() throws(PostgresError) -> TargetTable {
-        if let table = self.checked.withLock({ $0 }) { return table }
-        return try self.currentTable()
-    }
-
-    private func currentTable() throws(PostgresError) -> TargetTable {
-        try self.address.outage.connected { connection throws(PostgresError) in
-            try TargetTable(self.address, declared: self.schema, connection)
-        }
-    }
-
-    func makeRowEncoder() -> RowLineEncoder {
-        RowLineEncoder(
-            self.schema ?? RowSchema(fields: []),
-            summary: "\(self.address)",
-            skipsErrors: self.address.skipsErrors
-        )
-    }
-
-    func makeRecordEncoder() throws(ConnectorError) -> RecordLineEncoder {
-        do {
-            let encoder = RecordLineEncoder(
-                try self.table(),
-                self.address.call,
-                summary: "\(self.address)",
-                skipsErrors: self.address.skipsErrors
-            )
-            encoder.currentTable = { () throws(PostgresError) in try self.currentTable() }
-            return encoder
-        } catch {
-            throw self.error(error)
         }
     }
 }

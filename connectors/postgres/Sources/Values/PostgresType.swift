@@ -43,7 +43,22 @@ struct PostgresType: Hashable, Sendable {
 
     /// The number of an array's dimensions, or 0 for any other type.
     var dimensions = 0
-    var isEnum = false
+
+    /// The name of the base type in the catalogue.
+    var baseName: String = ""
+
+    /// The labels of an enum in their order, or nil for any other type.
+    var labels: [String]?
+
+    var isCaseless: Bool { self.baseName == "citext" }
+
+    /// Whether the server prints all equal values alike, although the type is not one that Weir has.
+    var hasCanonicalText: Bool { Self.canonicalTypes.contains(self.baseName) }
+
+    private static let canonicalTypes: Set<String> = [
+        "inet", "cidr", "macaddr", "macaddr8", "money", "bit", "varbit", "ltree", "pg_lsn", "int4range", "int8range",
+        "daterange", "tsrange", "tstzrange",
+    ]
 
     var builtin: Builtin? { Builtin(rawValue: self.base.oid) }
 

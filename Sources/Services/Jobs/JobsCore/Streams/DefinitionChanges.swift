@@ -24,6 +24,7 @@ package struct DefinitionChanges {
         let selecting: Set<String> = [CodeFingerprint.filters, CodeFingerprint.lookupRows]
         let names = dependencies.subtracting(selecting).union(shared.subtracting(hasOtherAggregates ? selecting : []))
         self.incompatible = Self.edited(among: names, from: stored, to: program)
+            .union(names.intersection([CodeFingerprint.lookupKeys]))
     }
 
     /// Omits what differs between the runs of an unchanged program, such as a value that it reads from the clock.

@@ -78,7 +78,7 @@ extension DataflowLowering {
             parameters: self.environment.parameters,
             nowMicroseconds: self.facts.nowMicroseconds
         )
-        context.clock = clock
+        (context.clock, context.refusesDoubts) = (clock, true)
         context.catalog.environment.schemas = self.resolver.stored?.schemas ?? []
         self.resolver.isInStream = clock != nil
         for (name, table) in self.tables.sorted(by: { $0.key < $1.key }) {

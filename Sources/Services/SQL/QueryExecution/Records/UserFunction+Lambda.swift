@@ -5,6 +5,7 @@ internal import Expressions
 internal import FluentSyntax
 internal import JobPlan
 internal import SQLBinder
+internal import TableKit
 
 extension UserFunction {
     /// Checks and compiles a user-defined function's lambda, reporting any errors at `range`.
@@ -101,6 +102,7 @@ private final class LambdaKernel {
         defer { withExtendedLifetime(batch) {} }
         self.rows.truncate(to: 0)
         let type = self.definition.type
+        try self.checkExactness(of: batch)
         for row in 0..<batch.count {
             let result: Value
             if row % 64 == 63, Self.isCancelled() { throw .cancelled }
@@ -117,6 +119,17 @@ private final class LambdaKernel {
             self.rows.endRow()
         }
         return self.rows.take().columns[0]
+    }
+
+    /// Throws at the first decimal or timestamp that a float cannot hold.
+    private func checkExactness(of batch: ColumnBatch) throws(QueryError) {
+        for (column, parameter) in zip(batch.columns, self.definition.parameters) {
+            guard let row = column.firstRowRoundedByFloat(parameter.type) else { continue }
+            let message: String =
+                "the function \(self.definition.name) would receive '\(parameter.name)' as a rounded float; declare it as "
+                + "TEXT to keep all digits, or as DOUBLE to accept that"
+            throw self.failure("inexact-value", message, batch, row: row)
+        }
     }
 
     private func call(_ batch: ColumnBatch, row: Int) throws(EvaluationError) -> Value {
@@ -146,5 +159,28 @@ private final class LambdaKernel {
         )
         error.row = row
         return error
+    }
+}
+
+extension Column {
+    /// The first number with more digits than every float keeps.
+    private static let floatDigitsLimit: Int128 = 1_000_000_000_000_000
+
+    /// Returns the first row whose decimal, or whose time in milliseconds, no float identifies.
+    fileprivate func firstRowRoundedByFloat(_ type: SQLType) -> Int? {
+        if type == .timestamp || type == .timestamptz {
+            return (0..<self.count).first {
+                self.int64s[$0].magnitude >= 1 << 52 && self.int64s[$0] % 1_000 != 0 && !self.isNull($0)
+            }
+        }
+        guard type.isDecimal, type.scale > 0 else { return nil }
+        return (0..<self.count).first { row in
+            var digits: Int128 = self.storage == .int64 ? Int128(self.int64s[row]) : self.int128s[row]
+            guard digits.magnitude >= Self.floatDigitsLimit, !self.isNull(row) else { return false }
+            while digits % 10 == 0 { digits /= 10 }
+            guard digits.magnitude >= Self.floatDigitsLimit else { return false }
+            let text = Buffer(copying: Array(TextConversion.text(of: self[row], type).utf8))
+            return withExtendedLifetime(text) { FloatDigits.firstInexactNumber(in: text.bytes) != nil }
+        }
     }
 }

@@ -51,6 +51,9 @@ package struct QueryOptions: Sendable {
     /// The files that replace the sources of the tables with these lower-case names.
     package var fixtures: [String: String] = [:]
 
+    /// Whether a run with fixtures may insert into the other tables.
+    package var allowsRealWrites: Bool = false
+
     /// The function with which `weir test` replaces tables; it returns nil to keep one unchanged.
     package var substitute: (@Sendable (DeclaredTable) throws(QueryError) -> TableSubstitute?)?
 

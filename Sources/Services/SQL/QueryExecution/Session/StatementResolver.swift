@@ -93,6 +93,7 @@ final class StatementResolver: StatementComponent, TableResolver {
             nowMicroseconds: draft.nowMicroseconds
         )
         context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
+        (context.refusesDoubts, context.hasChosenDialect) = (true, self.session.hasChosenDialect)
         context.repeatsClock = self.text.view?.rules.contains(.flagsTimes) == true
         return context
     }

@@ -180,6 +180,7 @@ struct DefinitionBuilder: StatementComponent {
             for (index, field) in object.definition.fields.enumerated() where field.type == .text || field.type == .json
             {
                 object.definition.fields[index].narrow = context.record.marks[index].map { [$0] } ?? []
+                object.definition.fields[index].textRules = context.record.textRules[index] ?? .unknown
             }
         default: return nil
         }

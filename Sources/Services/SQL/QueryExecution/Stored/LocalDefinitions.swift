@@ -58,10 +58,13 @@ struct LocalDefinitions: StatementComponent {
             }
             if case .table(let table, _) = self.session.catalog[self.session.catalog.resolve(name).text],
                 self.options.fixtures[table: table.name] == nil, let reference = table.external,
-                reference.paths.contains(where: { $0 != "-" && !$0.contains("://") })
+                !self.options.allowsRealWrites, reference.paths.contains(where: { $0 != "-" && !$0.contains("://") })
             {
-                self.notify(
-                    "the test writes to the real table '\(table.name)'; to redirect that, add --fixture \(table.name)=PATH"
+                throw QueryError(
+                    "invalid-argument",
+                    "a run with --fixture would write test rows to the real table '\(table.name)'",
+                    help: "redirect them with --fixture \(table.name)=PATH, or pass --allow-external-writes",
+                    at: name.range
                 )
             }
             return statement

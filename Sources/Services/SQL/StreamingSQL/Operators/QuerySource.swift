@@ -1,4 +1,3 @@
-internal import TableFormats
 internal import Columns
 internal import ConnectorKit
 internal import Engine
@@ -7,6 +6,8 @@ internal import Platform
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
+internal import TableFormats
+internal import TableKit
 
 /// A source subtask's table decoder, together with the table's outgoing edge.
 final class QuerySource: ExternalSource {
@@ -34,6 +35,9 @@ final class QuerySource: ExternalSource {
 
     /// The positions of the primary key if a temporal join needs the times of deletions, or nil otherwise.
     private let versionKeys: [Int]?
+
+    /// Whether the timestamp of a message is the time at which a database has committed its change.
+    private let hasCommitTimes: Bool
     private var latest: (Int) -> Int64 = { _ in .min }
 
     /// The size of batches if the edge calls user-defined functions, and the work on the current batch so far.
@@ -63,6 +67,7 @@ final class QuerySource: ExternalSource {
         self.decoder = try table.makeDecoder(fields: fields)
         self.probe = try table.makeDecoder(fields: fields)
         self.versionKeys = isVersioned ? table.streaming.primaryKey.compactMap(fields.firstIndex) : nil
+        self.hasCommitTimes = table.connector.traits.hasTypedRows
         self.edge = edge
         self.pace = isPaced ? BatchPace() : nil
         self.tap = RowTap(tap: tap, fields: fields.map { table.fields[$0] })
@@ -115,6 +120,7 @@ final class QuerySource: ExternalSource {
             times: times,
             records: records,
             split: { block?[$0].split ?? 0 },
+            committed: { self.hasCommitTimes ? block?[$0].timestamp : nil },
             latest: self.latest
         )
     }

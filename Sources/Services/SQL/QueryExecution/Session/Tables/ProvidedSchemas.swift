@@ -26,6 +26,7 @@ struct ProvidedSchemas {
         writer.write(schema.primaryKey) { index, writer in writer.write(Int64(index)) }
         writer.write(schema.hasDefaults)
         schema.fields.writeNarrowTypes(to: &writer)
+        schema.fields.writeTextRules(to: &writer)
         return writer.bytes
     }
 
@@ -35,6 +36,7 @@ struct ProvidedSchemas {
         schema.primaryKey = try reader.readArray { reader throws(MessageError) in try reader.readCount() }
         schema.hasDefaults = try reader.readFlag()
         try schema.fields.readNarrowTypes(from: &reader)
+        try schema.fields.readTextRules(from: &reader)
         return schema.primaryKey.allSatisfy(schema.fields.indices.contains) ? schema : nil
     }
 }
