@@ -72,18 +72,17 @@ class Copies(Base):
         self.run_job(copy())
         self.assertEqual(rows("t"), rows("s"))
 
-    def test_json_that_records_cannot_hold_is_reported(self):
+    def test_json_that_records_cannot_hold_is_refused_until_it_is_accepted(self):
         pg.sql(f"""CREATE TABLE s (a jsonb, b jsonb, c jsonb[], fine jsonb, f float8, id serial PRIMARY KEY);
             INSERT INTO s VALUES ('null', '[{THIRD}]', '{{"null"}}', '[null, "{THIRD}", 0.30000000000000004]');
             INSERT INTO s DEFAULT VALUES; CREATE TABLE t (LIKE s INCLUDING ALL)""")
-        job = self.start(RECORDS, *STATE)
-        eventually(lambda: rows("t"), "the rows arrive")
-        self.assertRegex(job.log(), "column .b. .*a float")
-        self.assertRegex(self.failure(copy()), "column .b. .*a float")
-        for log in (job.log(), self.run_job(copy(":decimals 'rounded", ':key ["id"]'))):
-            for pattern in ('"a".*null becomes nil', '"c".*null becomes nil'):
-                self.assertRegex(log, pattern)
-            self.assertNotIn('"fine"', log)
+        for name, problem in ("a", "null would become nil"), ("b", "a float"), ("c", "null would become nil"):
+            self.assertRegex(self.failure(RECORDS, "--no-state", "--from-start"), f"column .{name}. .*{problem}")
+            self.assertRegex(self.failure(copy()), "column .[abc]. ")
+            self.run_job(copy(":json 'parsed :decimals 'rounded", ':key ["id"]'))
+            pg.sql(f"UPDATE s SET {name} = NULL")
+        self.assertNotIn("warning", self.run_job(copy("", ':key ["id"]')))
+        self.assertEqual(rows("t"), rows("s"))
 
     def test_numbers_out_of_range_and_null_keys_are_skipped(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, v numeric(3, 1), n int)")

@@ -18,7 +18,7 @@ package struct PostgresConnector: TableConnector {
             count: 0...1,
             OptionDeclaration.typedValues + OptionDeclaration.binaryValues.filter { $0.name != "bytes" } + [
                 OptionDeclaration("query", .text("a SELECT statement")),
-                OptionDeclaration("connections", .integer(1...256)),
+                OptionDeclaration("connections", .integer(1...256)), ValueLosses.option,
             ]
         ),
         Self.declaration(

@@ -64,7 +64,7 @@ final class ChangeGroup {
 final class ChangeReader: TransactionalReader {
     private let group: ChangeGroup
     private let index: Int
-    private var records = ChangeRecords()
+    private var records: ChangeRecords
 
     /// The objects into which the last messages point.
     private var delivered: (buffer: Buffer, layout: ChangeLayout)?
@@ -72,6 +72,7 @@ final class ChangeReader: TransactionalReader {
     init(_ index: Int, of group: ChangeGroup) {
         self.group = group
         self.index = index
+        self.records = ChangeRecords(acceptsJSON: group.sources[index].acceptsJSON)
     }
 
     private var action: String { "read \(self.group.sources[self.index].summary)" }

@@ -9,6 +9,9 @@ struct ChangeRecords {
     private var text: TextRows?
     private var writer = TextWriter()
     private var losses: ValueLosses?
+    private let acceptsJSON: Bool
+
+    init(acceptsJSON: Bool = true) { self.acceptsJSON = acceptsJSON }
 
     /// Appends one message for each change.
     ///
@@ -29,8 +32,17 @@ struct ChangeRecords {
         }
         guard text.count == entries.count else { throw MessageCursor.malformed }
         let texts = text.take().columns
-        if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: true, checksNumbers: true) }
-        let values = zip(texts, layout.columns).map { self.json($0.removingUnchanged().column, of: $1) }
+        if self.losses == nil {
+            self.losses = ValueLosses(
+                of: layout.table,
+                isForRecords: true,
+                checksNumbers: true,
+                acceptsJSON: self.acceptsJSON
+            )
+        }
+        let values = try zip(texts, layout.columns).map { text, column throws(PostgresError) in
+            try self.json(text.removingUnchanged().column, of: column)
+        }
         let names = layout.columns.map { Buffer(copying: TextConversion.json(name: $0.name) + [UInt8(ascii: ":")]) }
         let table = Buffer(copying: TextConversion.json(name: layout.table))
         defer { withExtendedLifetime((texts, values, names, table)) {} }
@@ -95,17 +107,19 @@ struct ChangeRecords {
     /// Converts values to JSON.
     ///
     /// A value that its type in Weir cannot hold, such as `infinity`, remains a string.
-    private func json(_ text: Column, of column: PostgresColumn) -> Column {
+    private func json(_ text: Column, of column: PostgresColumn) throws(PostgresError) -> Column {
         if column.type.sqlType.isInteger { return text }
         let scalar = column.type.builtin == .numeric ? .text : column.type.scalarType
         let type = column.type.sqlType(of: scalar)
-        if let values = try? TextConversion.json(column.values(text, as: type, losses: self.losses), type) {
-            return values
+        do throws(QueryError) {
+            return try TextConversion.json(column.values(text, as: type, losses: self.losses), type)
+        } catch {
+            if error.code == ValueLosses.errorCode { throw PostgresError(error.message, help: error.help) }
         }
         guard text.count > 1 else { return (try? TextConversion.json(text, .text)) ?? text }
         var builder = ColumnBuilder(.bytes)
         for half in [0..<text.count / 2, text.count / 2..<text.count] {
-            builder.append(self.json(text[half], of: column))
+            builder.append(try self.json(text[half], of: column))
         }
         return builder.column
     }

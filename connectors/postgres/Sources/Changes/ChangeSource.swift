@@ -14,6 +14,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
 
     /// The fields that a query reads, or nil for FluentAI records.
     let schema: RowSchema?
+    let acceptsJSON: Bool
     private let chosenResponse: UnsentResponse?
     let monitor = SlotMonitor()
     private let separation = Separation()
@@ -34,6 +35,7 @@ struct ChangeSource: TransactionalSource, CapableSource {
         self.slot = call.text("slot")
         self.publication = call.text("publication")
         self.schema = schema
+        self.acceptsJSON = call.text("json") != nil
         self.chosenResponse = call.text("unsent-changes").flatMap(UnsentResponse.init)
     }
 

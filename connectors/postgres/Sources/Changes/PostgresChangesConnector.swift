@@ -25,7 +25,7 @@ package struct PostgresChangesConnector: TableConnector {
             options: PostgresServer.options + [
                 Outage.option, OptionDeclaration("slot", Self.slotRule),
                 OptionDeclaration("publication", .text("the name of a publication")),
-                OptionDeclaration("unsent-changes", .word(["snapshot", "ignore"])),
+                OptionDeclaration("unsent-changes", .word(["snapshot", "ignore"])), ValueLosses.option,
             ],
             needs: [PostgresServer.urlNeed],
             givesTime: true

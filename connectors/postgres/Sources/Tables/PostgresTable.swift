@@ -16,7 +16,11 @@ final class PostgresTable: Table {
     let losses: ValueLosses
 
     init(_ address: TableAddress, _ description: TableDescription, isForRecords: Bool = false) {
-        self.losses = ValueLosses(of: address.description, isForRecords: isForRecords)
+        self.losses = ValueLosses(
+            of: address.description,
+            isForRecords: isForRecords,
+            acceptsJSON: address.call.text("json") != nil
+        )
         self.address = address
         self.description = description
     }

@@ -36,7 +36,7 @@ extension PostgresColumn {
             }
         }
         let values = try TextConversion.parse(text, as: type, isLenient: false)
-        if type == .json || type.isDecimal && self.type.dimensions > 0 { losses?.check(json: text, of: self) }
+        if type == .json { try losses?.check(json: text, of: self) }
         guard type.isDecimal, type != self.type.scalarType || self.type.isWideNumeric else { return values }
         let (texts, scale) = (text.texts, type.scale)
         defer { withExtendedLifetime(text) {} }
