@@ -26,6 +26,12 @@ class Numbers:
         for n in range(position + position % 2, int(pathlib.Path("limit").read_text()), 2):
             yield eval({"rows": "n, [{'split': split, 'n': n}]"}.get(self.shape, self.shape))
 
+class Shops:
+    """The splits cover the same hours, each in order."""
+    def __init__(self, table): self.count = int(table.properties["count"])
+    def splits(self): return list(map(str, range(self.count)))
+    def read(self, split, position): yield [(seconds * 1000,) for seconds in range(5000)]
+
 class Queue:
     """Each file in the folder `queue` is a message."""
     def __init__(self, table): self.receipts = []
@@ -94,6 +100,21 @@ class PythonTables(python_tools.WithPython):
 
         self.assertEqual(self.rows(NUMBERS % ("", "") + "SELECT split, count(*), max(n) FROM numbers GROUP BY 1 ORDER BY 1"),
                          ["a,5000,9998", "b,5000,9998"])
+
+    def test_each_split_of_a_bounded_source_has_its_own_watermark(self):
+        self.write("job.sql", """SET mode = 'stream';
+            CREATE TABLE t (ms BIGINT, ts AS to_timestamp(ms / 1000), WATERMARK FOR ts AS ts)
+              WITH (connector = 'python', class = 'tables.py:Shops', 'properties.count' = '3');
+            COPY (SELECT count(*) AS n FROM tumble(t, ts, INTERVAL '1 h') GROUP BY window_end) TO 'job.sql-out' (FORMAT json)""")
+        self.write("job.fl", """(define-stream-processor count :time :ms :sink (distributed-path "job.fl-out" :format 'json)
+          :source (python-table "tables.py:Shops" :columns [[:ms 'integer]] :properties {"count" 3})
+          (window (tumbling-window 3600000) (group-by (lambda (row) 0) (aggregate :n (count)))))""")
+        for job in "job.sql", "job.fl":
+            for _ in "first", "resumed":
+                self.weir("run", job, "--state", f"{job}-state", "--resume", "--parallelism", "2")
+
+            counts = [json.loads(line)["n"] for part in self.directory.glob(f"{job}-out/part-*") for line in part.open()]
+            self.assertEqual(sorted(counts), [3 * 1400, 3 * 3600])
 
     def test_a_drained_stream_acknowledges_its_queue_by_default(self):
         self.write("queue/1", "")

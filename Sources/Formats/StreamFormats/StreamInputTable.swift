@@ -140,7 +140,8 @@ package final class StreamInputTable: StreamTable, VersionedTable {
             source,
             emptyBlock: withExtendedLifetime(empty) { empty.bytes.array },
             positions: .rows,
-            isStable: self.connector.typed?.snapshotOptions.isEmpty == false
+            isStable: self.connector.typed?.snapshotOptions.isEmpty == false,
+            hasNamedSplits: self.connector.typed?.hasNamedSplits(call) == true
         )
     }
 

@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 
-/// A source through which a stream reads a connector's table as one split.
+/// A source through which a stream reads a connector's table as one split, unless the table names its splits.
 ///
 /// A stream can resume before the first row or after the last one. In between, it needs the same immutable snapshot.
 package struct OnePassSource: CapableSource {
@@ -23,16 +23,33 @@ package struct OnePassSource: CapableSource {
     private let emptyBlock: [UInt8]
     private let positions: Positions
     private let isStable: Bool
+    private let hasNamedSplits: Bool
 
     /// Creates the source, given the content of a block without records, and whether rows have a stable order.
-    package init(_ base: any Source, emptyBlock: [UInt8], positions: Positions, isStable: Bool) {
+    package init(
+        _ base: any Source,
+        emptyBlock: [UInt8],
+        positions: Positions,
+        isStable: Bool,
+        hasNamedSplits: Bool = false
+    ) {
+        self.hasNamedSplits = hasNamedSplits
         (self.base, self.emptyBlock, self.positions, self.isStable) = (base, emptyBlock, positions, isStable)
     }
 
     package var summary: String { self.base.summary }
     package var sourceCapabilities: SourceCapabilities { .init { $0.decodesRecords = true } }
 
+    /// The start of the resource of each named split.
+    private var prefix: String { "\(self.summary)/" }
+
     package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
+        if self.hasNamedSplits {
+            // A split without an end stays open while others are read.
+            return try self.base.enumerateSplits(framing: framing, targetBytes: .max).map {
+                Split(id: $0.id, resource: self.prefix + $0.resource, start: 0, end: nil, weightBytes: 0)
+            }
+        }
         let whole = Split(id: SplitID(rawValue: 0), resource: self.summary, start: 0, end: .max, weightBytes: 0)
         guard self.isStable else { return [whole] }
         return [whole.with(version: try self.version(self.base.enumerateSplits(framing: framing, targetBytes: .max)))]
@@ -46,12 +63,17 @@ package struct OnePassSource: CapableSource {
     }
 
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        guard split.start < Self.endPosition else { return Reader(self, nil, framing, from: 0) }
-        guard split.start == 0 || self.isStable else {
+        let start: Int64 = split.end == nil ? split.resumedPosition : split.start
+        guard start < Self.endPosition else { return Reader(self, nil, framing, from: 0) }
+        guard start == 0 || self.isStable else {
             let message =
                 "cannot resume in the middle of \(self.summary): its rows have no stable order; start the job without "
                 + "its checkpoint and with empty sinks, or use a batch job"
             throw ConnectorError(.user, retry: .never, message)
+        }
+        guard split.end != nil else {
+            let name = String(decoding: split.resource.utf8.dropFirst(self.prefix.utf8.count), as: UTF8.self)
+            return Reader(self, [split.renumbered(0, resource: name)], framing, from: 0)
         }
         let splits = try self.base.enumerateSplits(framing: framing, targetBytes: .max)
         if let listed = split.version, try listed != self.version(splits) {

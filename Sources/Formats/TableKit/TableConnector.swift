@@ -17,6 +17,9 @@ package protocol TableConnector: ConnectorFactory {
     /// Whether the tables change in place, so that a lookup table is read periodically.
     var isDatabase: Bool { get }
 
+    /// Returns whether the splits of a bounded table have stable names, and each is a sequence with its own watermark.
+    func hasNamedSplits(_ call: ConnectorSettings) -> Bool
+
     /// Returns the columns and the primary key of a table, after checking that it can be read or written.
     ///
     /// If columns are declared, the result must have the same fields, but it may add the primary key.
@@ -69,6 +72,7 @@ extension TableConnector {
     package var hasDefaults: Bool { true }
     package var snapshotOptions: [String] { [] }
     package var isDatabase: Bool { false }
+    package func hasNamedSplits(_ call: ConnectorSettings) -> Bool { false }
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? { nil }
     package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { nil }

@@ -84,6 +84,10 @@ package struct PythonConnector: TableConnector, OptionTranslator {
         return (PythonTable(try self.pythonClass(call, as: .batchSource), schema), [])
     }
 
+    package func hasNamedSplits(_ call: ConnectorSettings) -> Bool {
+        (try? PythonClass(call).methods())?.contains("splits") == true
+    }
+
     /// Creates the source of a stream in FluentAI; a bounded table is read through ``open(_:as:)``.
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
         guard call.boolean("follow") == true else { return nil }

@@ -54,6 +54,7 @@ struct TypedRecordSource: CapableSource {
     private var required: [String] = []
     fileprivate var isStreamed = false
     private var hasSnapshots = false
+    private var hasNamedSplits: @Sendable () -> Bool = { false }
     private var isDatabase: Bool = false
 
     /// The flag of ``AddressedLines``, or nil unless a stream's positions are offsets in the JSON lines.
@@ -75,6 +76,7 @@ struct TypedRecordSource: CapableSource {
         self.call = call
         self.files = nil
         (self.hasSnapshots, self.isDatabase) = (!connector.snapshotOptions.isEmpty, connector.isDatabase)
+        self.hasNamedSplits = { connector.hasNamedSplits(call) }
         self.open = { _ throws(QueryError) in
             try connector.openForRecords(call)
         }
@@ -105,7 +107,8 @@ struct TypedRecordSource: CapableSource {
                 source,
                 emptyBlock: [UInt8(ascii: "\n")],
                 positions: positions,
-                isStable: self.hasSnapshots
+                isStable: self.hasSnapshots,
+                hasNamedSplits: self.hasNamedSplits()
             )
         }
         source.isStreamed = true

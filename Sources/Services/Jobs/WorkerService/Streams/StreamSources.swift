@@ -155,7 +155,21 @@ extension StreamSources {
     ) throws(ConnectorError) -> [FoundSplit] {
         let part = self.parts[index]
         guard let source = (part.source as? any StreamSource)?.telling(notify) else {
-            return try part.source.enumerateSplits(framing: framing, targetBytes: Self.splitBytes).map { split in
+            var splits: [Split] = try part.source.enumerateSplits(framing: framing, targetBytes: Self.splitBytes)
+            // A checkpoint that has a connector's table as one split must not read its named splits again.
+            let whole = Split(
+                id: SplitID(rawValue: 0),
+                resource: part.source.summary,
+                start: 0,
+                end: .max,
+                weightBytes: 0
+            )
+            if part.source is OnePassSource, splits.first?.end == nil,
+                self.splits(of: index, in: known).contains(where: { $0.name == "\(whole.resource)@0" })
+            {
+                splits = [whole]
+            }
+            return splits.map { split in
                 let name = "\(split.resource)@\(split.start)"
                 return FoundSplit(index, of: part.name, name, position: split.start, split: split)
             }
