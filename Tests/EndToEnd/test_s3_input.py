@@ -246,8 +246,45 @@ class S3InputStreams(WithBucket):
         self.proxy.requests = []
         with self.running(program):
             self.wait_for(range(1202))
-        self.assertIn("a.csv' was replaced", self.errors)
+        self.assertNotIn("warning", self.errors)
         self.assertEqual(len(self.reads()), 1)
+
+    def test_only_the_rest_of_a_longer_object_is_read(self):
+        program = self.copying("in/", "format = 'json', follow = true")
+        for options, counts in ((), (2, 300)), (WORKERS, (301, 303)):
+            with self.running(program, *options):
+                for count in counts:
+                    self.bucket.put("in/a.json", lines(range(count), 1000))
+                    self.bucket.put("in/b.json.gz", gzip.compress(lines(range(-count, 0)[::-1]).encode()))
+                    self.wait_for(range(-count, count))
+            self.assertNotIn("warning", self.errors)
+
+    def test_a_corrected_object_stops_the_stream_unless_it_rotates(self):
+        def resume(options="", status=0):
+            program = self.copying("in/", "format = 'json', follow = true" + options)
+            self.weir("run", program, "--state", "state", "--resume", "--until-idle", "100ms", statuses=(status,))
+
+        self.bucket.put("in/a.json", lines(range(300), 100))
+        resume()
+        corrected = [*range(150), 999, *range(151, 301)]
+        self.bucket.put("in/a.json", lines(corrected, 100))
+
+        resume(status=1)
+        self.assertIn("repeats records that were already read", self.errors)
+        resume(", rotates = true")
+        self.assertEqual(self.ids(), sorted([*range(300), *corrected]))
+
+    def test_an_object_that_is_removed_before_its_end_needs_allow_partial(self):
+        self.bucket.put("in/a.json", lines(range(1000), 4000))
+        self.proxy.rule = lambda request: "stall" if start_of(request) > 1_000_000 else None
+        with self.running(program := self.copying("in/", "format = 'json', follow = true"), "--memory", "32MiB"):
+            serving.eventually(self.ids, "a checkpoint completes")
+        self.bucket.remove("in/a.json")
+        resume = ["--state", "state", "--resume", "--until-idle", "100ms"]
+
+        self.weir("run", program, *resume, statuses=(1,))
+        self.assertIn("allow_partial", self.errors)
+        self.weir("run", self.copying("in/", "format = 'json', follow = true, allow_partial = true"), *resume)
 
     def test_removed_objects_leave_the_checkpoints_and_are_not_read_again(self):
         def listed():

@@ -84,6 +84,12 @@ package struct ObjectVersion: Hashable, Sendable {
             + "repair the manifest with the program that wrote it"
     }
 
+    /// Whether the first ``byteCount`` bytes may also be read from a later version, to which a writer has appended.
+    package var allowsGrowth: Bool { self.tag.utf8.first == UInt8(ascii: "+") }
+
+    /// Marks the tag, which is the only part of a version that a split carries besides its size.
+    package mutating func allowGrowth() { self.tag = "+" + self.tag }
+
     package init(key: String, byteCount: Int64, tag: String = "", modifiedMillisecondsSince1970: Int64 = 0) {
         (self.key, self.byteCount, self.tag) = (key, byteCount, tag)
         self.modifiedMillisecondsSince1970 = modifiedMillisecondsSince1970

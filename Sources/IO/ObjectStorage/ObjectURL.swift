@@ -6,6 +6,9 @@ package struct ObjectURL: Hashable, Sendable, CustomStringConvertible {
 
         /// Whether Python's package fsspec provides the store.
         package var needsPython: Bool { ![.s3, .http, .https, .file].contains(self) }
+
+        /// Whether a file is visible while it is being written, unlike an object of a bucket.
+        package var listsUnfinishedFiles: Bool { [.hdfs, .webhdfs, .ftp, .sftp].contains(self) }
     }
 
     package let scheme: Scheme

@@ -210,7 +210,10 @@ public struct FilesConnector: ConnectorFactory {
             )
         }
         if let remote = files.remote {
-            return FollowedObjects(files, remote, startsAtEnd: call.text("from") == "latest", typed: typed)
+            // The rows of a lookup table replace the earlier ones with their keys.
+            let rotates: Bool? = call.boolean("rotates") ?? (call.isLookup ? true : nil)
+            let startsAtEnd: Bool = call.text("from") == "latest"
+            return FollowedObjects(files, remote, startsAtEnd: startsAtEnd, rotates: rotates, typed: typed)
         }
         let settings = FollowSettings(
             source: SystemEntropy().next(),

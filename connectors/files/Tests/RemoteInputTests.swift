@@ -75,4 +75,22 @@ import Testing
         #expect(bookmark.name == name)
         #expect(ObjectBookmark(name: name) == bookmark)
     }
+
+    @Test func `a stored fingerprint recognises the text however it was fetched`() throws {
+        let text = Array((0..<2_000).map { "line \($0)\n" }.joined().utf8)
+        var content = ObjectContent()
+        content.add(Array(text[..<9_001]), at: 0)
+        let start: Int64 = ObjectContent.start(forResumingAt: 8_990)
+        content.add(Array(text[Int(start)...]), at: start)
+        let bookmark = ObjectBookmark(state: .done, path: "s3://b/a", version: "7:a", position: 5, content: content)
+        var edited: [UInt8] = text
+        edited[9_000] += 1
+
+        let stored = try #require(ObjectBookmark(name: bookmark.name)?.content)
+        let relations = try [text + [0x41], edited, Array("other\n".utf8)].map { other in
+            try stored.relation(checksMiddle: true) { Array(other.dropFirst(Int($0)).prefix($1)) }
+        }
+
+        #expect(relations == [.continues, .repeats, .differs])
+    }
 }

@@ -178,7 +178,11 @@ private final class FileSystemStore: ImmediateStore {
                 return (reply.body, try Self.versions(in: reply).first)
             }
             let isSame: Bool =
-                object.map { $0.byteCount == current?.byteCount && ($0.tag.isEmpty || $0.tag == current?.tag) } ?? true
+                object.map {
+                    $0.allowsGrowth
+                        ? $0.byteCount <= current?.byteCount ?? -1
+                        : $0.byteCount == current?.byteCount && ($0.tag.isEmpty || $0.tag == current?.tag)
+                } ?? true
             guard isSame, body.byteCount == end - start else {
                 let reason: String = object?.mismatchReason ?? ObjectVersion.changeReason
                 throw ObjectFailure.changed.error("cannot read '\(self.name(of: key))': \(reason)")

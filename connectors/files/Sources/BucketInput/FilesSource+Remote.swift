@@ -49,9 +49,6 @@ extension FilesConnector {
         guard !follows || urls.count == call.texts.count else {
             throw call.error("one source cannot follow both local files and a bucket; use a union of two sources")
         }
-        guard call.options["rotates"] == nil else {
-            throw call.error(":rotates applies only to local files; remove it")
-        }
         return RemoteInput(urls, isRecursive: call.boolean("recursive"), stores: stores)
     }
 }

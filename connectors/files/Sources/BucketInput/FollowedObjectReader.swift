@@ -6,13 +6,11 @@ internal import Platform
 /// A reader of followed objects, which reads them one at a time in the order of their discovery.
 final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private struct Progress {
-        let bookmark: ObjectBookmark
+        var bookmark: ObjectBookmark
 
-        /// The split's names before and after its last record.
-        let names: (open: String, done: String)
-
-        /// The offset or the row number of the last delivered record plus one.
-        var position: Int64
+        /// The last name in a checkpoint, or nil if the bookmark has changed since.
+        var name: String?
+        let addedAt: Duration
         var finishedAt: Duration?
         var isPaused = false
     }
@@ -21,6 +19,9 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private struct Content {
         let reader: any SourceReader
         var header: [UInt8]?
+
+        /// Whether the read has only waited until the file's writer had finished.
+        var isSettled: Bool = false
     }
 
     private static let blockBytes = 256 << 10
@@ -44,6 +45,14 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private var unread = 0..<0
     private var isAtEnd = false
     private var confirmedAt: Duration?
+
+    /// The offset of the next block, the bytes before it, and whether the text ends for good where it was listed.
+    private var offset: Int64 = 0
+    private var tail: [UInt8] = []
+    private var isComplete: Bool = false
+
+    /// The objects that have ended in the last block.
+    private var ended: [ObjectBookmark] = []
 
     /// The origin of the reader's times, which as instants would make each access to a split several times slower.
     private let start = ContinuousClock.Instant.current
@@ -69,17 +78,10 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             guard var bookmark = ObjectBookmark(name: split.name) else {
                 throw ConnectorError(.internal, retry: .never, "the split '\(split.name)' does not name an object")
             }
-            let isDone = exchange(&bookmark.state, with: .done) == .done
-            if !isDone { self.queue.append(self.splits.count) }
-            let names = (split.name, bookmark.name)
-            self.splits.append(
-                Progress(
-                    bookmark: bookmark,
-                    names: names,
-                    position: split.position,
-                    finishedAt: isDone ? .current - self.start : nil
-                )
-            )
+            bookmark.position = split.position
+            if !bookmark.hasEnded { self.queue.append(self.splits.count) }
+            let now: Duration = .current - self.start
+            self.splits.append(Progress(bookmark: bookmark, addedAt: now, finishedAt: bookmark.hasEnded ? now : nil))
         }
     }
 
@@ -88,19 +90,41 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
         block.reader = self
-        if let typed = self.source.typed { return try self.poll(typed, into: block) }
+        for bookmark in exchange(&self.ended, with: []) { self.source.noteEnd(bookmark) }
+        do throws(ConnectorError) {
+            if let typed = self.source.typed {
+                try self.poll(typed, into: block)
+            } else {
+                try self.pollText(into: block)
+            }
+        } catch {
+            guard error.cause is FollowedObjects.Superseded, let index = self.current?.index else { throw error }
+            self.finish(index, isAbandoned: true)
+            self.rows = nil
+        }
+    }
+
+    private func pollText(into block: MessageBlock) throws(ConnectorError) {
         self.cutter.startBlock()
         while block.count == 0, try self.receive() {
             if self.current.map({ self.splits[$0.index].isPaused }) ?? true {
                 return try self.openNext()
             }
             guard let (index, reader) = self.current, let reader else { return }
-            self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd)
-            if block.count > 0 { self.splits[index].position = block[block.count - 1].position + 1 }
-            if self.isAtEnd, block.count == 0 || !self.cutter.hasRest {
+            self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd && self.isComplete)
+            self.advance(index, past: block)
+            if self.isAtEnd, !self.cutter.hasRest || self.isComplete && block.count == 0 {
+                if self.tail.last != UInt8(ascii: "\n") { self.splits[index].bookmark.content?.endsInLine = true }
                 self.finish(index)
+            } else if block.count == 0, self.isAtEnd {
+                // The last line has no newline, which is normal only if nothing more will be written.
+                let (source, bookmark, deadline) = (self.source, self.splits[index].bookmark, self.deadline(of: index))
+                try self.reads?.start { _ throws(ConnectorError) in
+                    try source.awaitWriter(of: bookmark, until: deadline)
+                    return Content(reader: reader, isSettled: true)
+                }
             } else if block.count == 0, self.unread.isEmpty {
-                try self.reads?.start { [bytes = self.bytes] _ throws(ConnectorError) in
+                try self.start(self.reads, on: index) { [bytes = self.bytes] _ throws(ConnectorError) in
                     _ = try reader.poll(into: bytes)
                     return Content(reader: reader)
                 }
@@ -110,8 +134,41 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
         }
     }
 
-    private func finish(_ index: Int) {
-        self.splits[index].finishedAt = .current - self.start
+    private func deadline(of index: Int) -> ContinuousClock.Instant {
+        self.start + self.splits[index].addedAt + ObjectSuccession.settlingTime
+    }
+
+    /// Starts a read that abandons the object if it fails because the object has changed.
+    private func start<Value>(
+        _ reads: BackgroundReads<Value>?,
+        on index: Int,
+        _ read: @escaping (ReadAhead) throws(ConnectorError) -> Value
+    ) throws(ConnectorError) {
+        let (source, bookmark, deadline) = (self.source, self.splits[index].bookmark, self.deadline(of: index))
+        try reads?.start { readAhead throws(ConnectorError) in
+            do throws(ConnectorError) { return try read(readAhead) } catch {
+                // A compressed file is invalid until its upload has ended.
+                if error.objectFailure == .changed || error.objectFailure == .missing || bookmark.grows {
+                    try source.awaitWriter(of: bookmark, until: bookmark.grows ? deadline : .current)
+                }
+                throw error
+            }
+        }
+    }
+
+    private func advance(_ index: Int, past block: MessageBlock) {
+        guard block.count > 0 else { return }
+        (self.splits[index].bookmark.position, self.splits[index].name) = (block[block.count - 1].position + 1, nil)
+    }
+
+    private func finish(_ index: Int, isAbandoned: Bool = false) {
+        if isAbandoned {
+            self.splits[index].bookmark.isAbandoned = true
+        } else {
+            self.splits[index].bookmark.state = .done
+        }
+        (self.splits[index].finishedAt, self.splits[index].name) = (.current - self.start, nil)
+        self.ended.append(self.splits[index].bookmark)
         if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
         self.current.take()?.reader?.close()
     }
@@ -125,25 +182,26 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
         }
         if let index = self.current?.index, !self.splits[index].isPaused, let rows = self.rows {
             guard rows.hasMessages || rows.isAtEnd else {
-                return try decodings.start { _ throws(ConnectorError) in
+                return try self.start(decodings, on: index) { _ throws(ConnectorError) in
                     try rows.decode()
                     return rows
                 }
             }
             rows.deliver(into: block, split: index)
+            self.advance(index, past: block)
             if rows.isAtEnd { self.finish(index) }
-            if block.count > 0 { return self.splits[index].position = block[block.count - 1].position + 1 }
+            if block.count > 0 { return }
         }
         guard let index = self.queue.first(where: { !self.splits[$0].isPaused }) else {
             if self.current == nil { self.rows = nil }
             return
         }
         (self.current, self.rows) = ((index, nil), nil)
-        let (source, bookmark, row) = (self.source, self.splits[index].bookmark, self.splits[index].position)
-        try decodings.start { readAhead throws(ConnectorError) in
-            readAhead.expect([bookmark.split(from: 0)])
+        let (source, bookmark) = (self.source, self.splits[index].bookmark)
+        try self.start(decodings, on: index) { readAhead throws(ConnectorError) in
+            readAhead.expect([bookmark.split(from: 0, isText: false)])
             let file = try source.files.openFile(bookmark.path)
-            let rows = try typed.open(file, path: bookmark.path, from: row) { source.warn([$0], isAdvice: true) }
+            let rows = try typed.open(file, path: bookmark.path, from: bookmark.position) { source.warn([$0]) }
             try rows.decode()
             return rows
         }
@@ -165,12 +223,27 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     private func receive() throws(ConnectorError) -> Bool {
         guard let reads = self.reads, reads.isBusy, let index = self.current?.index else { return true }
         guard let content = try reads.take() else { return false }
-        if let header = content.header {
-            self.cutter.begin(at: ReadCursor(position: self.splits[index].position), header: header)
+        guard !content.isSettled else {
+            self.isComplete = true
+            return true
         }
-        (self.current, self.unread, self.isAtEnd) = (
-            (index, content.reader), 0..<self.bytes.count, self.bytes.count == 0
-        )
+        var skipped: Int = 0
+        if let header = content.header {
+            let cursor = ReadCursor(position: self.splits[index].bookmark.position)
+            self.cutter.begin(at: cursor, header: header)
+            (self.offset, self.tail) = (ObjectContent.start(forResumingAt: cursor.offset), [])
+            self.isComplete = !self.splits[index].bookmark.grows
+            skipped = min(Int(cursor.offset - self.offset), self.bytes.count)
+        }
+        let text: [UInt8] = unsafe Array(UnsafeRawBufferPointer(start: self.bytes.base, count: self.bytes.count))
+        if self.offset == 0, self.splits[index].bookmark.content == nil {
+            self.splits[index].bookmark.content = .init()
+        }
+        self.splits[index].bookmark.content?.add(text, at: self.offset, after: self.tail)
+        self.splits[index].name = nil
+        self.offset += Int64(text.count)
+        self.tail = Array((self.tail + text.suffix(ByteDigest.anchorLimit)).suffix(ByteDigest.anchorLimit))
+        (self.current, self.unread, self.isAtEnd) = ((index, content.reader), skipped..<text.count, text.isEmpty)
         return true
     }
 
@@ -180,10 +253,12 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
         guard let index = next.first else { return }
         self.current?.reader?.close()
         self.current = (index, nil)
-        let expected = next.map { self.splits[$0].bookmark.split(from: max(self.splits[$0].position - 1, 0)) }
-        let (files, bytes) = (self.source.files, self.bytes)
-        let head = self.cutter.wantsHeader && expected[0].start > 0 ? self.splits[index].bookmark.split(from: 0) : nil
-        try self.reads?.start { readAhead throws(ConnectorError) in
+        let expected: [Split] = next.map { self.splits[$0].bookmark }.map {
+            $0.split(from: ObjectContent.start(forResumingAt: ReadCursor(position: $0.position).offset))
+        }
+        let (files, bytes, bookmark) = (self.source.files, self.bytes, self.splits[index].bookmark)
+        let head: Split? = self.cutter.wantsHeader && bookmark.position > 1 ? bookmark.split(from: 0) : nil
+        try self.start(self.reads, on: index) { readAhead throws(ConnectorError) in
             readAhead.expect(expected)
             var header: [UInt8] = []
             if let head {
@@ -201,7 +276,14 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     }
 
     func checkpointName(of split: Int, at position: Int64) -> String {
-        self.endPosition(of: split) == position ? self.splits[split].names.done : self.splits[split].names.open
+        var bookmark: ObjectBookmark = self.splits[split].bookmark
+        guard position == bookmark.position else {
+            (bookmark.state, bookmark.isAbandoned, bookmark.position) = (.open, false, position)
+            return bookmark.name
+        }
+        let name: String = self.splits[split].name ?? bookmark.name
+        self.splits[split].name = name
+        return name
     }
 
     func place(of split: Int) -> SplitPlace {
@@ -226,7 +308,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     var expectsSplit: Bool { false }
 
     func endPosition(of split: Int) -> Int64? {
-        self.splits[split].finishedAt == nil ? nil : self.splits[split].position
+        self.splits[split].finishedAt == nil ? nil : self.splits[split].bookmark.position
     }
 
     /// Reports an object as caught up only after a later listing, so that an idle timeout cannot miss its successor.

@@ -8,20 +8,18 @@ internal import Platform
 /// Isolation: any thread.
 final class FollowedObjects: StreamSource, CapableSource {
     private struct State {
-        /// The name under which each object is known to the stream, by ``ObjectBookmark/identity``.
-        var names: [String: String] = [:]
-        var paths: Set<[UInt8]> = []
-        var expired = ExpiredObjects()
-
-        /// The objects that an earlier run had not finished, until a listing shows whether they still exist.
-        var unfinished: [ObjectBookmark] = []
+        var ledger = ObjectLedger()
         var isResumed = false
+
+        /// The time at which each object that is not read yet was first listed, by its identity.
+        var firstSeen: [String: ContinuousClock.Instant] = [:]
+
+        /// The reason why the stream cannot continue without losing or repeating records.
+        var conflict: ConnectorError?
+        var reportReplacement: (@Sendable (String) -> Void)?
 
         /// The typed objects of the last listing that are not read yet, by their identity.
         var waiting: [String: Wait] = [:]
-        var log: (@Sendable (String) -> Void)?
-
-        /// The callback for warnings that do not mean that records were lost or repeated.
         var advise: (@Sendable (String) -> Void)?
         var notes: Set<String> = []
         var failure: String?
@@ -55,17 +53,23 @@ final class FollowedObjects: StreamSource, CapableSource {
 
     /// The decoding of the objects, or nil if they are text.
     let typed: TypedFiles?
-    private let input: RemoteInput
+    let input: RemoteInput
     private let startsAtEnd: Bool
+    private let rotates: Bool?
     private let state = Mutex(State())
 
-    init(_ files: FilesSource, _ input: RemoteInput, startsAtEnd: Bool, typed: TypedFiles? = nil) {
+    init(_ files: FilesSource, _ input: RemoteInput, startsAtEnd: Bool, rotates: Bool?, typed: TypedFiles?) {
+        self.rotates = rotates
         (self.files, self.input, self.startsAtEnd, self.typed) = (files, input, startsAtEnd, typed)
     }
 
     var summary: String { self.files.summary }
     var sourceCapabilities: SourceCapabilities {
-        .init { ($0.followsFiles, $0.logWarnings, $0.takeExpired) = (true, self.logWarnings, self.takeExpired) }
+        .init {
+            ($0.followsFiles, $0.logWarnings, $0.takeExpired) = (true, self.logWarnings, self.takeExpired)
+            $0.checkDiscovery = self.checkDiscovery
+            $0.reportReplacements = { report in self.state.withLock { $0.reportReplacement = report } }
+        }
     }
 
     /// The interval, which allows about one request a second, because a page has 1,000 objects.
@@ -78,80 +82,136 @@ final class FollowedObjects: StreamSource, CapableSource {
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) {
         // A stream that restarts in the same process must not remember the objects of its earlier run.
-        self.state.withLock { $0 = State(log: log, advise: ConnectorCaller.current?.warn ?? log) }
+        self.state.withLock {
+            $0 = State(reportReplacement: $0.reportReplacement, advise: ConnectorCaller.current?.warn ?? log)
+        }
     }
 
     func recall(_ splits: [StreamSplit]) {
         // The unnamed sources of a union also receive each other's splits.
         let prefixes = self.input.patterns.map { KeyPattern($0.name, isRecursive: nil).prefix }
-        let own = splits.compactMap { ObjectBookmark(name: $0.name) }.filter { bookmark in
-            prefixes.contains { bookmark.path.utf8.starts(with: $0.utf8) }
-        }
+        let own = splits.compactMap { split in ObjectBookmark(name: split.name).map { (split: split, bookmark: $0) } }
+            .filter { _, bookmark in prefixes.contains { bookmark.path.utf8.starts(with: $0.utf8) } }
         self.state.withLock { state in
-            for bookmark in own { state.names[bookmark.identity] = bookmark.name }
-            state.paths.formUnion(own.filter { !$0.version.isEmpty }.map { Array($0.path.utf8) })
-            state.unfinished = own.filter { $0.state == .open }
+            state.ledger.recall(own)
             state.isResumed = !own.isEmpty
         }
     }
 
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
         let isNew = self.state.withLock { !$0.isResumed }
-        if isNew { self.state.withLock { ($0.names, $0.paths) = ([:], []) } }
+        if isNew { self.state.withLock { $0.ledger = ObjectLedger() } }
         let splits = try self.discover(skips: self.startsAtEnd && isNew)
-        self.state.withLock { state in
-            for identity in state.expired.takeRestored(state.names) { state.names[identity] = nil }
-        }
         // This split waits like an empty partition, and records in checkpoints that the source has started.
         let empty = ObjectBookmark(state: .done, path: self.input.patterns[0].name, version: "")
-        let isNeeded = splits.isEmpty || self.state.withLock { $0.names[empty.identity] != nil }
+        let isNeeded = splits.isEmpty || self.state.withLock { $0.ledger.contains(empty.identity) }
         return (isNeeded ? [StreamSplit(name: empty.name, position: 0)] : []) + splits
     }
 
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.discover(skips: false) }
 
-    private func discover(skips: Bool) throws(ConnectorError) -> [StreamSplit] {
-        let start = ContinuousClock.Instant.current
-        var notes: [String] = []
-        defer { self.warn(notes) }
-        let files: [FileFinder.File]
-        do { files = try self.input.list(noting: { self.warn([$0], isAdvice: true) }) } catch {
+    private func checkDiscovery() throws(ConnectorError) {
+        if let conflict = self.state.withLock({ $0.conflict }) { throw conflict }
+    }
+
+    /// Records how far a reader of this process has read an object, after the stream has processed those records.
+    func noteEnd(_ bookmark: ObjectBookmark) { self.state.withLock { $0.ledger.noteEnd(bookmark) } }
+
+    private func list() throws(ConnectorError) -> [ObjectBookmark] {
+        do {
+            return try self.input.list(noting: { self.warn([$0]) })
+                .sorted { $0.modifiedNanoseconds < $1.modifiedNanoseconds }
+                .map { ObjectBookmark(state: .open, path: $0.path, version: $0.version ?? "") }
+        } catch {
             // The failure of the first listing fails the stream, so it needs no warning.
-            if self.state.withLock({ $0.failure == nil && $0.objectCount != nil }) {
-                self.warn([error.message], isAdvice: true)
-            }
+            if self.state.withLock({ $0.failure == nil && $0.objectCount != nil }) { self.warn([error.message]) }
             self.state.withLock { $0.failure = error.message }
             throw error
         }
-        let listed = files.sorted { $0.modifiedNanoseconds < $1.modifiedNanoseconds }
-            .map { ObjectBookmark(state: skips ? .done : .open, path: $0.path, version: $0.version ?? "") }
-        let found = self.typed == nil || skips ? listed : self.withoutUnfinished(listed, now: start, notes: &notes)
-        let identities = found.map(\.identity)
-        return self.state.withLock { state in
-            for (bookmark, identity) in zip(found, identities) where state.names[identity] == nil {
-                let wasRead = state.expired.wasRead(identity)
-                state.names[identity] = wasRead ? ObjectBookmark.name(.done, identity) : bookmark.name
-                guard !state.paths.insert(Array(bookmark.path.utf8)).inserted, !wasRead else { continue }
-                notes.append("'\(bookmark.path)' was replaced, so all records of its new version are read")
+    }
+
+    private func discover(skips: Bool) throws(ConnectorError) -> [StreamSplit] {
+        let (start, abandoned) = (ContinuousClock.Instant.current, self.state.withLock { $0.ledger.abandoned })
+        let listed: [ObjectBookmark] = try self.list()
+        let identities: [String] = listed.map(\.identity)
+        let (missing, new) = self.state.withLock { state in
+            let missing: [ObjectBookmark] = state.ledger.noteListing(identities)
+            return (missing, zip(listed, identities).filter { !state.ledger.contains($1) }.map(\.0))
+        }
+        let outcome: ObjectSuccession.Outcome
+        do throws(ConnectorError) {
+            if let index = abandoned.isEmpty ? nil : identities.firstIndex(where: abandoned.contains) {
+                let message: String = "cannot read '\(listed[index].path)': \(ObjectVersion.changeReason)"
+                throw ConnectorError(.external, retry: .after(.seconds(1)), message)
             }
-            let present = Set(state.unfinished.isEmpty ? [] : identities)
-            notes += state.unfinished.filter { !present.contains($0.identity) }.map(Self.loss)
-            (state.unfinished, state.objectCount) = ([], found.count)
-            state.confirm(start)
-            state.expired.noteListing(identities, known: state.names.keys)
-            return identities.compactMap { state.names[$0] }.map { StreamSplit(name: $0, position: 0) }
+            outcome = skips ? .init(admitted: self.skipping(new)) : try self.resolve(new, missing, now: start)
+        } catch {
+            self.state.withLock { $0.conflict = error }
+            throw error
+        }
+        let report = self.state.withLock { $0.reportReplacement }
+        for path in outcome.rewritten {
+            report?("'\(path)' was rewritten, and the rows of both its versions are included")
+        }
+        return self.state.withLock { state in
+            (state.objectCount, state.failure, state.conflict) = (listed.count, nil, nil)
+            if !outcome.isWaiting { state.confirm(start) }
+            return state.ledger.apply(outcome, to: identities)
+        }
+    }
+
+    private func resolve(
+        _ new: [ObjectBookmark],
+        _ missing: [ObjectBookmark],
+        now: ContinuousClock.Instant
+    ) throws(ConnectorError) -> ObjectSuccession.Outcome {
+        let firstSeen = self.state.withLock { state in
+            state.firstSeen = Dictionary(new.map { ($0.identity, state.firstSeen[$0.identity] ?? now) }) { $1 }
+            return state.firstSeen
+        }
+        let ready: [ObjectBookmark] = self.typed == nil ? new : self.withoutUnfinished(new, now: now)
+        var succession = ObjectSuccession(
+            rotates: self.rotates,
+            allowsPartial: self.files.allowsPartial,
+            read: { object, offset, count throws(ConnectorError) in
+                do throws(ConnectorError) { return try self.text(of: object, at: offset, count: count) } catch {
+                    // The comparison is repeated after each listing, and a file that is being written may be invalid.
+                    if now - (firstSeen[object.identity] ?? now) >= ObjectSuccession.settlingTime {
+                        self.warn([error.message])
+                    }
+                    throw error
+                }
+            },
+            age: { now - (firstSeen[$0.identity] ?? now) }
+        )
+        return try succession.resolve(new: ready, deferred: ready.count < new.count ? new : [], missing: missing) {
+            path in self.state.withLock { $0.ledger.former(at: path) }
+        }
+    }
+
+    /// Marks objects as read, and takes the fingerprints of the newest files, so that only their appends are read.
+    private func skipping(_ objects: [ObjectBookmark]) -> [ObjectBookmark] {
+        objects.enumerated().map { index, object in
+            var object: ObjectBookmark = object
+            object.state = .done
+            let start: Int64 = ObjectContent.start(forResumingAt: object.byteCount)
+            guard self.typed == nil, object.grows, index >= objects.count - Self.examinedLimit,
+                let head = try? self.text(of: object, at: 0, count: ByteDigest.headLimit),
+                let tail = try? self.text(of: object, at: start, count: ByteDigest.headLimit),
+                start + Int64(tail.count) == object.byteCount
+            else { return object }
+            var content = ObjectContent()
+            content.add(head, at: 0)
+            content.add(tail, at: start)
+            // The rest of the last line is skipped, as if that line had been delivered.
+            (object.position, object.content) = (object.byteCount, content)
+            return object
         }
     }
 
     /// Omits the new objects that have no footer, because some file systems list a file while it is being written.
-    private func withoutUnfinished(
-        _ listed: [ObjectBookmark],
-        now: ContinuousClock.Instant,
-        notes: inout [String]
-    ) -> [ObjectBookmark] {
-        let (new, earlier) = self.state.withLock { state in
-            (listed.filter { state.names[$0.identity] == nil }, state.waiting)
-        }
+    private func withoutUnfinished(_ new: [ObjectBookmark], now: ContinuousClock.Instant) -> [ObjectBookmark] {
+        let earlier: [String: Wait] = self.state.withLock { $0.waiting }
         var waiting: [String: Wait] = [:]
         var unknown: [ObjectBookmark] = []
         for bookmark in new {
@@ -161,7 +221,7 @@ final class FollowedObjects: StreamSource, CapableSource {
             }
             waiting[bookmark.identity] = .footer(since: since)
             if now - since >= .milliseconds(FileTracker.abandonedMilliseconds) {
-                notes.append(ParquetEnvelope.unfinishedWarning(bookmark.path))
+                self.warn([ParquetEnvelope.unfinishedWarning(bookmark.path)])
             }
         }
         for start in stride(from: 0, to: unknown.count, by: Self.examinedLimit) {
@@ -173,7 +233,7 @@ final class FollowedObjects: StreamSource, CapableSource {
             }
         }
         self.state.withLock { $0.waiting = waiting }
-        return waiting.isEmpty ? listed : listed.filter { waiting[$0.identity] == nil }
+        return waiting.isEmpty ? new : new.filter { waiting[$0.identity] == nil }
     }
 
     /// Returns whether each object has its footer, or nil if it is unreadable or has another format.
@@ -188,30 +248,14 @@ final class FollowedObjects: StreamSource, CapableSource {
     }
 
     private func takeExpired(_ checkpointed: () -> [String]) -> [(name: String, checkpointName: String)] {
-        guard self.state.withLock({ $0.expired.hasMissing }) else { return [] }
-        let finished = checkpointed()
-        return self.state.withLock { state in
-            let identities = state.expired.take(finishedIn: finished, known: state.names.keys)
-            let names = identities.compactMap { identity in
-                state.names.removeValue(forKey: identity).map { ($0, ObjectBookmark.name(.done, identity)) }
-            }
-            // A replaced object leaves its path to its new version.
-            if state.paths.count > 2 * state.names.count {
-                state.paths = Set(
-                    state.names.values.compactMap { ObjectBookmark(name: $0) }.map { Array($0.path.utf8) }
-                )
-            }
-            return names
-        }
+        guard self.state.withLock({ $0.ledger.hasMissing }) else { return [] }
+        let names: [String] = checkpointed()
+        return self.state.withLock { $0.ledger.takeExpired(checkpointed: names) }
     }
 
-    private static func loss(of bookmark: ObjectBookmark) -> String {
-        "'\(bookmark.path)' was removed or replaced before it was read completely, so its remaining records are lost"
-    }
-
-    func warn(_ notes: [String], isAdvice: Bool = false) {
+    func warn(_ notes: [String]) {
         let (log, new) = self.state.withLock { state in
-            (isAdvice ? state.advise : state.log, notes.filter { state.notes.insert($0).inserted })
+            (state.advise, notes.filter { state.notes.insert($0).inserted })
         }
         for note in new { log?(note) }
     }

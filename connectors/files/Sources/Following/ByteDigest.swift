@@ -16,6 +16,17 @@ struct ByteDigest: Hashable, Sendable {
     var end: Int64 { self.offset + Int64(self.length) }
 
     func matches(_ bytes: [UInt8]) -> Bool { ByteDigest(of: bytes, at: self.offset) == self }
+
+    /// Returns whether a text has the lines of this anchor in any place.
+    func hasLines(in bytes: [UInt8]) -> Bool {
+        guard self.length == Self.anchorLimit else { return false }
+        let newline = UInt8(ascii: "\n")
+        let found: [ArraySlice<UInt8>] = bytes.indices.dropFirst(self.length - 1).filter { bytes[$0] == newline }
+            .map { bytes[($0 + 1 - self.length)...$0] }.filter { ByteDigest(of: $0, at: self.offset) == self }
+        // Different records may share a long ending or an indented stack trace.
+        guard found.count == 1, case let lines = found[0].split(separator: newline).dropFirst() else { return false }
+        return lines.count >= 2 && lines.allSatisfy { $0.first ?? 0 > UInt8(ascii: " ") }
+    }
 }
 
 extension ByteDigest {

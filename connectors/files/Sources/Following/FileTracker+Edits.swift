@@ -89,12 +89,7 @@ extension FileTracker {
         guard let anchor, anchor.length == ByteDigest.anchorLimit,
             let bytes = disk.bytes(of: file, at: 0, count: Int(min(file.stamp.size, Self.hashedBytesLimit)))
         else { return false }
-        let newline = UInt8(ascii: "\n")
-        let found: [ArraySlice<UInt8>] = bytes.indices.dropFirst(anchor.length - 1).filter { bytes[$0] == newline }
-            .map { bytes[($0 + 1 - anchor.length)...$0] }.filter { ByteDigest(of: $0, at: anchor.offset) == anchor }
-        // Different records may share a long ending or an indented stack trace.
-        guard found.count == 1, case let lines = found[0].split(separator: newline).dropFirst() else { return false }
-        return lines.count >= 2 && lines.allSatisfy { $0.first ?? 0 > UInt8(ascii: " ") }
+        return anchor.hasLines(in: bytes)
     }
 
     /// Reports a new file whose path has been read before, if the source declares that its files do not rotate.

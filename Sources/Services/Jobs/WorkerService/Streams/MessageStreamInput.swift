@@ -393,9 +393,11 @@ final class MessageStreamInput: StreamInput {
     }
 
     private func checkpointName(of index: Int, at position: Int64) -> String {
-        guard let local = self.fileReader?.checkpointName(of: index, at: position) else {
+        guard var local = self.fileReader?.checkpointName(of: index, at: position) else {
             return self.splits[index].name
         }
+        // A node of 0.6.0 would not recognise a followed object with the fingerprint that follows its name.
+        if ReleasedStreams.areRequired, self.remoteReader != nil { local = String(local.prefix { $0 != " " }) }
         if local != self.splits[index].checkpointName.local {
             let prefix = self.splits[index].name.utf8.dropLast(self.splits[index].localName.utf8.count)
             self.splits[index].checkpointName = (
