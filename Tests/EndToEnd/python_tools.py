@@ -17,8 +17,8 @@ PYTHON = str(harness.ROOT / ".build/python/bin/python")
 VARIABLES = {"WEIR_PYTHON": PYTHON, "GCSFS_EXPERIMENTAL_ZB_HNS_SUPPORT": "false"}
 
 
-def python(code, *arguments):
-    done = subprocess.run([PYTHON, "-c", code, *map(str, arguments)], capture_output=True, text=True, timeout=WAIT_SECONDS)
+def python(code, *arguments, path=None):
+    done = subprocess.run([PYTHON, "-B", "-c", code, *map(str, arguments)], cwd=path, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -103,9 +103,9 @@ class MariaDB(Server):
         self.properties = {"driver": "pymysql", "host": "127.0.0.1", "port": str(self.port), "user": "root", "database": "shop"}
         return self
 
-    def start(self):
+    def start(self, *more):
         self.process = self.launch(["/usr/sbin/mariadbd", *self.options, "--bind-address=127.0.0.1", f"--port={self.port}",
-                                    f"--socket={self.folder}/socket"])
+                                    f"--socket={self.folder}/socket", *more])
 
     def query(self, text, database="shop"):
         command = ["mariadb", "--no-defaults", f"--socket={self.folder}/socket", "--user=root", "--default-character-set=utf8mb4",

@@ -78,7 +78,7 @@ class MariaDBTables(WithClass, contract.Contract):
     def read(self, name, is_keyed=False):
         return sorted((int(id), text) for id, text in self.server.query(f"SELECT id, name FROM {name}"))
 
-    def test_a_key_that_the_table_would_merge_is_reported(self):
+    def test_a_key_that_the_table_would_merge_is_refused(self):
         self.server.query("""CREATE TABLE folded (id VARCHAR(9) PRIMARY KEY, name TEXT);
                              CREATE TABLE doubly (id VARCHAR(9) PRIMARY KEY, name VARCHAR(9) UNIQUE);
                              CREATE TABLE exact (id VARCHAR(9) PRIMARY KEY, name TEXT) COLLATE utf8mb4_nopad_bin""")
@@ -87,7 +87,7 @@ class MariaDBTables(WithClass, contract.Contract):
             script = self.declared(name, "(id TEXT PRIMARY KEY, name TEXT)") + "INSERT INTO t VALUES ('a', 'x'), ('A', 'x'), ('a ', 'x')"
             return self.command("sql", script, statuses=(0, 1)).stderr
 
-        self.assertIn("distinct keys may overwrite each other", messages("folded"))
+        self.assertIn("collation", messages("folded"))
         self.assertIn("would overwrite another row", messages("doubly"))
         self.assertNotIn("overwrite", messages("exact"))
         self.assertEqual(self.server.query("SELECT count(*) FROM exact"), [("3",)])

@@ -231,6 +231,39 @@ class PythonFunctions(WithCode):
         self.assertIn("the function double changed since", self.weir(*run, code=1).stderr)
 
 
+class PythonProjects(python_tools.WithPython):
+    BODY = "def f(s): return s.upper()\n"
+
+    def call(self, file):
+        return f"CREATE FUNCTION f(s TEXT) RETURNS TEXT LANGUAGE python AS '{file}:f'; SELECT f('a')"
+
+    def test_the_working_directory_hides_no_standard_module(self):
+        self.write("json.py", "raise SystemExit")
+        self.write("secrets.py", "import secrets, tempfile\nsecrets.token_hex()\n" + self.BODY)
+
+        self.assertEqual(self.rows(self.call("secrets.py")), ["A"])
+
+    def test_a_package_needs_no_init_file(self):
+        self.write("utils/text/cases.py", self.BODY)
+        self.write("email/send.py", "")
+        self.write("words.py", "import email.message\nfrom utils.text.cases import f")
+
+        self.assertEqual(self.rows(self.call("words.py")), ["A"])
+
+    def test_a_file_beside_the_code_does_not_travel(self):
+        self.write("beside.py", "open(__file__)\n" + self.BODY)
+
+        self.assertIn("only Python files travel", self.error(self.call("beside.py")))
+
+    def test_a_spawned_process_imports_the_code(self):
+        self.write("pool.py", """import multiprocessing
+def upper(s): return s.upper()
+def f(s):
+    with multiprocessing.get_context("spawn").Pool(1) as pool: return pool.apply(upper, [s])""")
+
+        self.assertEqual(self.rows(self.call("pool.py")), ["A"])
+
+
 class PythonFailures(WithCode):
     def test_an_exception_names_its_row_and_has_a_traceback(self):
         error = self.error(function("inverse") + NUMBERS % "" + "SELECT inverse(x) FROM t")

@@ -78,8 +78,9 @@ def failure(error: Exception) -> Header:
     if isinstance(error, ImportError):
         # fsspec reports the package of a protocol with an ImportError of its own.
         cause = error.__cause__ if isinstance(error.__cause__, ModuleNotFoundError) else error
-        if isinstance(cause, ModuleNotFoundError):
-            return {"failure": "missing", "message": message, "module": (cause.name or "").partition(".")[0]}
+        # No package provides a module that is missing from a folder of the job.
+        if isinstance(cause, ModuleNotFoundError) and not _loading.has_package(module := (cause.name or "").partition(".")[0]):
+            return {"failure": "missing", "message": message, "module": module, "managed": sys.modules["__main__"].is_managed()}
     if isinstance(error, FileNotFoundError):
         return {"failure": "absent", "message": message}
     return {"failure": "transient" if isinstance(error, TRANSIENT) else "raised", "message": message}
@@ -93,6 +94,7 @@ def serve(connection: socket.socket, files: str, make_importer: Callable[[dict[s
     try:
         _loading.importer = make_importer(json.loads(base64.b64decode(files)) if files else {})
         sys.meta_path.insert(0, _loading.importer)
+        _loading.support_spawning()
         child = Child(Channel(connection))
         threading.Thread(target=child.report_progress, daemon=True).start()
         child.channel.send({}, [])

@@ -1,26 +1,26 @@
 """The operations on a file system of fsspec."""
 
+import contextlib
 import datetime
 import importlib
-import json
 import posixpath
+import socket
+import sys
 from typing import Any
 
+from weir._options import parsed, typed
 from weir._wire import Header, Parts, Reader, UsageError
+from weir.interfaces import TransientError
 
 # Weir's listings omit the names that contain this text.
 HIDDEN = ".weir-upload."
 ENTRY_LIMIT = 200_000
+# The depth of folders at which a listing fails, because links may form a cycle.
+DEPTH_LIMIT = 32
 # These services publish an object atomically, and have no folders.
 BUCKETS = {"gs", "gcs", "abfs", "abfss", "az"}
-
-
-def option(text: str) -> Any:
-    """Returns the value of a setting, which is JSON or else a string."""
-    try:
-        return json.loads(text)
-    except ValueError:
-        return text
+# The modules of the classes that correct those of fsspec.
+CORRECTED = {"ftp": ("weir._ftp", "FTP"), "sftp": ("weir._sftp", "SFTP")}
 
 
 def modified(info: dict[str, Any]) -> int:
@@ -42,14 +42,29 @@ def modified(info: dict[str, Any]) -> int:
 
 class FileSystem:
     def __init__(self, request: Header) -> None:
-        url = request["root"]
-        options = {name: text if "password" in name else option(text) for name, text in request["options"].items()}
+        self.url, self.scheme = request["root"], request["root"].partition(":")[0]
         fsspec = importlib.import_module("fsspec")
-        # Other processes change the files, so no listing may be cached.
-        self.fs, root = fsspec.core.url_to_fs(url, **{"use_listings_cache": False, **options})
-        self.root = root.rstrip("/") + "/"
-        self.is_bucket = url.partition(":")[0] in BUCKETS
+        if self.scheme in CORRECTED:
+            module, name = CORRECTED[self.scheme]
+            fsspec.register_implementation(self.scheme, getattr(importlib.import_module(module), name), clobber=True)
+        kind = fsspec.get_filesystem_class(self.scheme)
+        self.transient = (ConnectionError, TimeoutError, socket.gaierror, *getattr(kind, "transient", ()))
+        # Other processes change the files, so no listing may be cached; SFTP has no cache, and passes its options to paramiko.
+        self.options = {"skip_instance_cache": True} | ({} if self.scheme == "sftp" else {"use_listings_cache": False})
+        self.options |= typed(request["options"], kind.__init__, parsed)
+        self.fs: Any = None
+        self.root = ""
         self.upload: tuple[Any, str, str] | None = None
+        self.uploaded_bytes = 0
+
+    def connect(self) -> None:
+        self.fs, root = importlib.import_module("fsspec").core.url_to_fs(self.url, **self.options)
+        self.root = root.rstrip("/") + "/"
+
+    def is_transient(self, error: BaseException) -> bool:
+        # The errors of the package requests are not those of the standard library.
+        web = (requests.ConnectionError, requests.Timeout) if (requests := sys.modules.get("requests")) else ()
+        return isinstance(error, self.transient + web) or getattr(self.fs, "is_closed", False)
 
     def entry(self, info: dict[str, Any]) -> list[Any]:
         time = modified(info)
@@ -63,9 +78,7 @@ class FileSystem:
         except (FileNotFoundError, NotADirectoryError):
             return []
         except Exception as error:
-            # An FTP server has one code for all paths that it cannot list.
-            if type(error).__name__ == "error_perm" and str(error).startswith(("501", "550")):
-                return []
+            error.add_note(f"in the folder {folder}")
             raise
         start = folder.lstrip("/")
         return [info for info in found if info["name"].lstrip("/").startswith(start) and info["name"].strip("/") != start.strip("/")]
@@ -73,9 +86,16 @@ class FileSystem:
     def listing(self, prefix: str, is_recursive: bool) -> Header:
         files, folders = [], []
         path = self.root + prefix
-        pending = [path[:path.rindex("/") + 1]]
+        pending = [top := path[:path.rindex("/") + 1]]
         while pending:
-            for info in self.children(pending.pop()):
+            if (folder := pending.pop()).count("/") > top.count("/") + DEPTH_LIMIT:
+                raise UsageError(f"the folder {folder} is more than {DEPTH_LIMIT} levels deep; check for a cycle of links")
+            # No wildcard matches a hidden folder, so it need not be readable.
+            is_hidden = any(name.startswith((".", "_")) for name in folder.removeprefix(path).split("/")) and folder != top
+            children = []
+            with contextlib.suppress(*[PermissionError] * is_hidden):
+                children = self.children(folder)
+            for info in children:
                 key = info["name"].strip("/").removeprefix(self.root.lstrip("/"))
                 if not key.startswith(prefix):
                     continue
@@ -93,27 +113,75 @@ class FileSystem:
         self.fs.invalidate_cache()
         try:
             info = self.fs.info(self.root + key)
-        except FileNotFoundError:
+        except (FileNotFoundError, NotADirectoryError):
             return {"files": []}
         return {"files": [] if info["type"] == "directory" else [self.entry(info)]}
 
     def begin(self, key: str, token: str) -> None:
         path = self.root + key
-        draft = path if self.is_bucket else f"{path}{HIDDEN}{token}.draft"
-        if not self.is_bucket:
+        draft = path if self.scheme in BUCKETS else f"{path}{HIDDEN}{token}.draft"
+        if draft != path:
             self.fs.invalidate_cache()
             if not self.fs.isdir(folder := posixpath.dirname(path)):
                 self.fs.makedirs(folder, exist_ok=True)
-        self.upload = (self.fs.open(draft, "wb"), draft, path)
+        self.upload, self.uploaded_bytes = (self.fs.open(draft, "wb"), draft, path), 0
+
+    def exists(self, path: str) -> bool:
+        return bool(self.head(path.removeprefix(self.root))["files"])
+
+    def rename(self, old: str, new: str) -> None:
+        if self.scheme != "webhdfs":
+            self.fs.mv(old, new)
+            return
+        # fsspec cannot ask for an atomic replacement, and may ignore a refusal.
+        reply = self.fs._call("RENAME", method="put", path=old, destination=new, renameoptions="OVERWRITE")
+        if reply.content and not reply.json().get("boolean", True):
+            raise OSError(f"the server refuses to rename {old}")
+
+    def publish(self, draft: str, path: str) -> None:
+        try:
+            self.rename(draft, path)
+        except Exception as error:
+            if self.is_transient(error) or not self.exists(path):
+                raise
+            # Some servers do not rename onto a file, which is therefore set aside until its successor is in place.
+            self.rename(path, old := f"{draft}.old")
+            try:
+                self.rename(draft, path)
+            except Exception:
+                self.rename(old, path)
+                raise
+            self.fs.rm_file(old)
 
     def finish(self) -> None:
         if self.upload:
             (file, draft, path), self.upload = self.upload, None
             file.close()
             if draft != path:
-                self.fs.mv(draft, path)
+                # Some clients do not report the errors of their last writes.
+                if (size := self.fs.info(draft)["size"]) != self.uploaded_bytes:
+                    raise TransientError(f"the server has stored {size} of {self.uploaded_bytes} bytes")
+                self.publish(draft, path)
 
     def handle(self, request: Header, body: Reader) -> tuple[Header, Parts]:
+        # A server closes an idle connection, so a request that is not part of an upload is repeated on a new one.
+        may_repeat = self.fs is not None and request["op"] not in ("append", "finish")
+        try:
+            if self.fs is None:
+                self.connect()
+            return self.perform(request, body)
+        except Exception as error:
+            is_transient, self.fs = self.is_transient(error), None
+            if is_transient and may_repeat:
+                return self.handle(request, body)
+            reason = " ".join([str(error) or type(error).__name__, *getattr(error, "__notes__", [])])
+            if is_transient:
+                raise TransientError(reason) from error
+            if hasattr(error, "__notes__"):
+                raise UsageError(reason) from error
+            raise
+
+    def perform(self, request: Header, body: Reader) -> tuple[Header, Parts]:
         key = request["key"]
         match request["op"]:
             case "list":
@@ -128,6 +196,7 @@ class FileSystem:
                 self.begin(key, request["token"])
             case "append" if self.upload:
                 self.upload[0].write(body.body.to_pybytes())
+                self.uploaded_bytes += body.body.size
             case "finish":
                 self.finish()
                 return self.head(key), []

@@ -2,7 +2,6 @@
 
 import functools
 import importlib
-import importlib.util
 import sys
 import traceback
 from typing import Any
@@ -16,18 +15,37 @@ MESSAGE_LENGTH_LIMIT = 3000
 importer: Any = None
 
 
+def has_package(name: str) -> bool:
+    return any(file.startswith(f"{name}/") for file in importer.files)
+
+
+class Installation:
+    """An object that installs Weir's importers in the process that unpickles it."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        importers = [(finder.files, finder.aliases) for finder in sys.meta_path if isinstance(finder, type(importer))]
+        # The last argument of the interpreter is the text of the bootstrap.
+        code = sys.orig_argv[-1] + "\nsys.meta_path[:0] = [Sources(*arguments) for arguments in importers]"
+        return exec, (code, {"__name__": "weir_bootstrap", "importers": importers})
+
+
+def support_spawning() -> None:
+    """Lets the new interpreters that multiprocessing starts import the files of the job."""
+    if any("multiprocessing" in text or "concurrent" in text for text in importer.files.values()):
+        spawn: Any = importlib.import_module("multiprocessing.spawn")
+        prepare = spawn.get_preparation_data
+        spawn.get_preparation_data = lambda name: prepare(name) | {"weir": Installation()}
+
+
 @functools.cache
 def load_file(file: str) -> Any:
     name = file.removesuffix(".py")
-    if name not in sys.modules and "." not in name:
-        return importlib.import_module(name)
-    if getattr(getattr(sys.modules.get(name), "__spec__", None), "loader", None) is importer:
-        return sys.modules[name]
-    # A file such as types.py must not replace the module that is already in use.
-    spec = importlib.machinery.ModuleSpec(f"weir_job_{name.replace('.', '_')}", importer, origin=file)
-    sys.modules[spec.name] = module = importlib.util.module_from_spec(spec)
-    importer.exec_module(module)
-    return module
+    is_own = getattr(getattr(sys.modules.get(name), "__spec__", None), "loader", None) is importer
+    if not is_own and (name in sys.modules or name in sys.stdlib_module_names or "." in name):
+        # A file such as types.py must not replace the module that other code expects.
+        name = f"weir_job_{name.replace('.', '_')}"
+        importer.aliases[name] = file
+    return importlib.import_module(name)
 
 
 def load(target: str) -> Any:
@@ -53,5 +71,7 @@ def describe(error: BaseException) -> str:
     if isinstance(error, SyntaxError):
         lines = [*lines, *traceback.format_exception_only(error)[:-1]]
     summary = traceback.format_exception_only(error)[-1].strip() if isinstance(error, SyntaxError) else f"{type(error).__name__}: {error}"
+    if isinstance(error, NameError) and error.name == "__file__":
+        summary += "; only Python files travel with a job, so read other files by their absolute paths, or install the code as a package"
     text = summary.removesuffix(": ")[:MESSAGE_LENGTH_LIMIT] + ("\nTraceback (most recent call last):\n" if lines else "")
     return (text + "".join(lines)[:MESSAGE_LENGTH_LIMIT]).rstrip().encode(errors="replace").decode()

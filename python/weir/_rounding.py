@@ -14,6 +14,8 @@ import pyarrow as pa
 FLOATS = {"float": ("f", 6), "real": ("f", 6)} | dict.fromkeys(["double", "double precision", "affinity", "real affinity"], ("d", 15))
 SQLITE_KINDS = ("affinity", "real affinity", "text affinity", "blob affinity")
 NUMBER = re.compile(r"\s*[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?\s*", re.ASCII)
+FRACTION = re.compile(r":\d\d\.(\d+)", re.ASCII)
+TIME_OF_DAY = re.compile(r"\d[ T](\d\d?:[\d:.]+)", re.ASCII)
 
 
 def affinity(declared: str) -> str:
@@ -50,14 +52,31 @@ def prints_as_number(text: str, kind: str) -> bool:
     return text == (str(int(number)) if kind == "affinity" and number.is_integer() else repr(number))
 
 
+def is_plain_integer(text: str) -> bool:
+    return re.fullmatch(r"0|-?[1-9]\d*", text) is not None
+
+
+def text_loses_digits(text: str, kind: str, scale: int | None) -> bool:
+    """Returns whether a column would round the number or the time that a text spells."""
+    if kind == "date":
+        return bool((time := TIME_OF_DAY.search(text)) and time[1].strip("0:."))
+    if kind.startswith(("time", "datetime")):
+        return bool((fraction := FRACTION.search(text)) and fraction[1][6 if scale is None else scale:].strip("0"))
+    if NUMBER.fullmatch(text) is None:
+        return False
+    return not prints_as_number(text, kind) if kind in SQLITE_KINDS else loses_digits(decimal.Decimal(text), kind, scale)
+
+
 def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
     """Returns whether a column with the given type and decimal places would round a value."""
     if isinstance(value, datetime.datetime) and kind == "date":
         return value.time() != datetime.time()
+    if isinstance(value, datetime.datetime) and kind.split(" ")[0] == "time":
+        return True
     if isinstance(value, datetime.datetime | datetime.time):
         return scale is not None and value.microsecond % 10 ** (6 - min(scale, 6)) != 0
     if isinstance(value, str):
-        return NUMBER.fullmatch(value) is not None and not prints_as_number(value, kind)
+        return text_loses_digits(value, kind, scale)
     if not isinstance(value, int | float | decimal.Decimal) or not math.isfinite(value):
         # SQLite stores NULL for NaN.
         return value != value and kind in SQLITE_KINDS
@@ -71,7 +90,7 @@ def loses_digits(value: Any, kind: str, scale: int | None) -> bool:
     return kind in FLOATS and not is_integer and not fits_float(value, *FLOATS[kind])
 
 
-def first_rounded(column: pa.Array, kind: str, scale: int | None) -> Any:
+def first_rounded(column: pa.Array, kind: str, scale: int | None, is_key: bool = False) -> Any:
     """Returns the first value that the database's column would round, or None."""
     types = pa.types
     if types.is_list(column.type):
@@ -81,7 +100,11 @@ def first_rounded(column: pa.Array, kind: str, scale: int | None) -> Any:
     elif types.is_floating(column.type):
         may_round = scale is not None or kind in ("float", "real", "numeric", "boolean", *SQLITE_KINDS)
     elif types.is_string(column.type):
-        may_round = kind in ("affinity", "real affinity")
+        is_time = kind.startswith(("time", "date"))
+        if is_key and scale == 0 and not is_time:
+            # The keys '7' and '07' would become one.
+            return next((text for text in column.to_pylist() if NUMBER.fullmatch(text or "") and not is_plain_integer(text)), None)
+        may_round = is_time or scale is not None or kind in FLOATS
     else:
         may_round = types.is_decimal(column.type) or types.is_timestamp(column.type) or types.is_time(column.type)
     return next((value for value in column.to_pylist() if loses_digits(value, kind, scale)), None) if may_round else None

@@ -7,6 +7,7 @@ from typing import IO, Any
 
 import pyarrow as pa
 
+from weir._fetching import through_text
 from weir._rounding import first_rounded
 from weir._wire import UsageError
 from weir.interfaces import Table, TransientError
@@ -14,13 +15,17 @@ from weir.interfaces import Table, TransientError
 # The columns that are added to a change of a keyed table.
 IS_DELETED = "weir_is_deleted"
 NUMBER = "weir_number"
+# Several partitions would interleave the rows of different files.
+SCAN_SETTINGS = {"datafusion.execution.target_partitions": "1"}
+# The partition values that Delta reads as NULL.
+NULL_PARTITIONS = ("", b"", "__HIVE_DEFAULT_PARTITION__")
 
 
 def quoted(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
-def check_fit(column: pa.Array, kind: pa.DataType, place: str) -> None:
+def check_fit(column: pa.Array, kind: pa.DataType, place: str, is_key: bool = False) -> None:
     """Refuses the values that deltalake would change when it casts them to the stored type."""
     types = pa.types
     if column.type == kind:
@@ -36,7 +41,7 @@ def check_fit(column: pa.Array, kind: pa.DataType, place: str) -> None:
     else:
         names = {pa.float32(): "real", pa.float64(): "double", pa.date32(): "date", pa.bool_(): "boolean"}
         scale = kind.scale if types.is_decimal(kind) else 0 if types.is_integer(kind) else None
-        if (value := first_rounded(column, names.get(kind, ""), scale)) is not None:
+        if (value := first_rounded(column, names.get(kind, "timestamp" * types.is_timestamp(kind)), scale, is_key)) is not None:
             raise UsageError(f"{place} would round {value}; round it in the query")
 
 
@@ -53,8 +58,9 @@ class Delta:
         self.lake = importlib.import_module("deltalake")
         # The version whose marker was read, so that deltalake detects a later commit with the same identity.
         self.snapshot: Any = None
-        # The types of the stored columns, by their names in lower case.
-        self.kinds: dict[str, pa.DataType] = {}
+        # The columns of the written table, and the names of those that partition it.
+        self.stored = pa.schema([])
+        self.partitions: list[str] = []
         self.spool: tuple[IO[bytes], pa.ipc.RecordBatchStreamWriter] | None = None
 
     def open(self) -> Any:
@@ -68,16 +74,46 @@ class Delta:
     def schema(self) -> pa.Schema:
         return pa.schema(self.open().schema().to_arrow())
 
+    def field(self, name: str, stored: pa.Schema) -> pa.Field:
+        """Returns a stored column, whose name deltalake needs in its exact case."""
+        for field in sorted(stored, key=lambda field: field.name != name):
+            if field.name.lower() == name.lower():
+                return field
+        raise UsageError(f"{self.path} has no column {name}; its columns are {', '.join(stored.names)}")
+
     def read(self, split: str, position: int) -> Iterator[pa.RecordBatch]:
-        names = self.table.schema.names if self.table.schema else None
-        yield from self.open().to_pyarrow_dataset().to_batches(columns=names)
+        source = self.open()
+        stored = pa.schema(source.schema().to_arrow())
+        names = (self.table.schema or stored).names
+        fields = [self.field(name, stored) for name in names]
+        # Only this engine applies deletion vectors and the mapping of columns.
+        for batch in pa.RecordBatchReader.from_stream(source.scan([field.name for field in fields], session_config=SCAN_SETTINGS)):
+            yield pa.record_batch([batch.column(field.name).cast(field.type) for field in fields], names)
+
+    def fitted(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Returns the rows with the names of the stored columns, and refuses the values that those would change."""
+        columns = {}
+        for name, column in zip(batch.schema.names, batch.columns, strict=True):
+            field, place = self.field(name, self.stored), f"the column {name} of {self.path}"
+            check_fit(column, field.type, place, is_key=name in self.table.primary_key)
+            for value in column.unique().to_pylist() if field.name in self.partitions else []:
+                if value in NULL_PARTITIONS:
+                    raise UsageError(f"{place} is a partition column, which would store {value!r} as NULL; replace it in the query")
+            is_inexact = pa.types.is_decimal(column.type) and pa.types.is_floating(field.type)
+            columns[field.name] = through_text(column, field.type) if is_inexact else column
+        # A merge keeps the columns that it omits, but an append must have all that the table does not compute.
+        for field in [] if self.table.primary_key else self.stored:
+            if field.name not in columns and b"delta.generationExpression" not in (field.metadata or {}):
+                if not field.nullable or b"CURRENT_DEFAULT" in (field.metadata or {}):
+                    raise UsageError(f"the column {field.name} of {self.path} needs a value; declare it, and write it")
+                columns[field.name] = pa.nulls(len(batch), field.type)
+        return pa.record_batch(columns)
 
     def add(self, batch: pa.RecordBatch, is_deleted: bool) -> None:
         if self.spool is None:
-            stored = pa.schema((self.snapshot or self.open_for_writing()).schema().to_arrow())
-            self.kinds = {field.name.lower(): field.type for field in stored}
-        for name, column in zip(batch.schema.names, batch.columns, strict=True):
-            check_fit(column, self.kinds.get(name.lower(), column.type), f"the column {name} of {self.path}")
+            target = self.snapshot or self.open_for_writing()
+            self.stored, self.partitions = pa.schema(target.schema().to_arrow()), target.metadata().partition_columns
+        batch = self.fitted(batch)
         if self.table.primary_key:
             batch = batch.append_column(IS_DELETED, pa.repeat(is_deleted, len(batch)))
         if self.spool is None:
@@ -94,9 +130,10 @@ class Delta:
         self.add(pa.record_batch(columns, schema=schema), is_deleted=True)
 
     def merge(self, target: Any, changes: pa.Table, properties: Any) -> None:
-        key = list(self.table.primary_key)
+        key = [self.field(name, self.stored).name for name in self.table.primary_key]
+        kinds = {field.name: field.type for field in self.stored}
         # A merge would silently truncate a value that does not fit its column.
-        changes = changes.cast(pa.schema([(field.name, self.kinds.get(field.name.lower(), field.type)) for field in changes.schema]))
+        changes = changes.cast(pa.schema([(field.name, kinds.get(field.name, field.type)) for field in changes.schema]))
         numbered = changes.select(key).append_column(NUMBER, pa.array(range(len(changes)), pa.int64()))
         latest = changes.take(numbered.group_by(key).aggregate([(NUMBER, "max")]).column(f"{NUMBER}_max"))
         values = {quoted(name): f"s.{quoted(name)}" for name in changes.schema.names if name != IS_DELETED}

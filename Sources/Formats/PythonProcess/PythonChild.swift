@@ -20,6 +20,7 @@ package final class PythonChild: @unchecked Sendable {
     private static let packages: [String: String] = [
         "sklearn": "scikit-learn", "yaml": "PyYAML", "cv2": "opencv-python", "PIL": "pillow", "bs4": "beautifulsoup4",
         "dateutil": "python-dateutil", "psycopg2": "psycopg2-binary", "MySQLdb": "mysqlclient",
+        "mysql": "mysql-connector-python",
     ]
 
     private let interpreter: String
@@ -102,9 +103,13 @@ package final class PythonChild: @unchecked Sendable {
         guard var failure = reply.failure else { return reply }
         if let module = reply.missingModule, failure.kind == .missing {
             let name: String = Self.packages[module] ?? module.replacing("_", with: "-")
-            failure.help =
-                "install the package that provides it\(Self.place), as in: \(self.interpreter) -m pip "
-                + "install \(name)"
+            let names: String = name == "pyarrow" ? name : "pyarrow \(name)"
+            // The pip of a distribution's Python refuses to install anything.
+            let command: String =
+                reply.isOfManagedInterpreter
+                ? "\(self.interpreter) -m venv venv && venv/bin/pip install \(names), and pass --python venv/bin/python"
+                : "\(self.interpreter) -m pip install \(name)"
+            failure.help = "install the package that provides it\(Self.place), as in: \(command)"
         }
         throw failure
     }

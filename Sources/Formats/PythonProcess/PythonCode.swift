@@ -53,24 +53,45 @@ package struct PythonCode: Hashable, Sendable {
         let name = String(path.split(separator: "/").last ?? "")
         let folder = String(path.dropLast(name.count))
         var (texts, pending, byteCount): ([String: String], [String], Int) = ([:], [name], 0)
+        // A folder without __init__.py is a package only if a statement names it.
+        var (plainFolders, words): (Set<String>, Set<String>) = ([], [])
         while let file = pending.popLast() {
             guard texts[file] == nil else { continue }
             let text: String = try self.read(folder + file)
             texts[file] = text
             byteCount += text.utf8.count
             guard byteCount <= self.bytesLimit, texts.count <= self.fileLimit else { throw self.tooLarge(path) }
-            for module in self.importedNames(in: text) {
-                if PathCalls.isRegularFile("\(folder)\(module).py") { pending.append("\(module).py") }
-                if texts["\(module)/__init__.py"] == nil { pending += self.files(ofPackage: module, in: folder) }
+            let statements: [(keyword: Substring, rest: Substring)] = self.imports(in: text)
+            words.formUnion(statements.flatMap { $0.rest.split { !self.isOfName($0) } }.map(String.init))
+            for module in self.firstNames(in: statements) {
+                if PathCalls.isRegularFile("\(folder)\(module).py") {
+                    pending.append("\(module).py")
+                    guard PathCalls.isRegularFile("\(folder)\(module)/__init__.py") else { continue }
+                }
+                guard texts["\(module)/__init__.py"] == nil else { continue }
+                pending += self.files(ofPackage: module, in: folder, plainFolders: &plainFolders)
+            }
+            while let next = plainFolders.first(where: { words.contains(String($0.split(separator: "/").last ?? "")) })
+            {
+                plainFolders.remove(next)
+                pending += self.files(ofPackage: next, in: folder, isNamed: true, plainFolders: &plainFolders)
             }
         }
         return self.encoded(texts)
     }
 
-    private static func files(ofPackage name: String, in folder: String) -> [String] {
+    private static func files(
+        ofPackage name: String,
+        in folder: String,
+        isNamed: Bool = false,
+        plainFolders: inout Set<String>
+    ) -> [String] {
         var (files, packages): ([String], [String]) = ([], [name])
         while files.count <= self.fileLimit, let next = packages.popLast() {
-            guard PathCalls.isRegularFile("\(folder)\(next)/__init__.py") else { continue }
+            guard isNamed && next == name || PathCalls.isRegularFile("\(folder)\(next)/__init__.py") else {
+                if !PathCalls.isRegularFile(folder + next) { plainFolders.insert(next) }
+                continue
+            }
             let paths: [String] = ((try? LocalDisk().list(folder + next)) ?? []).map { "\(next)/\($0)" }
             files += paths.filter { $0.hasSuffix(".py") && PathCalls.isRegularFile(folder + $0) }
             packages += paths
@@ -78,13 +99,23 @@ package struct PythonCode: Hashable, Sendable {
         return files
     }
 
-    /// Returns the first name of each module in the statements `import` and `from`.
-    private static func importedNames(in text: String) -> [String] {
-        text.split { $0.isNewline || $0 == ";" }.flatMap { line -> [String] in
+    private static func isOfName(_ character: Character) -> Bool {
+        character.isLetter || character.isNumber || character == "_"
+    }
+
+    /// Returns the first lines of the statements `import` and `from`.
+    private static func imports(in text: String) -> [(keyword: Substring, rest: Substring)] {
+        text.split { $0.isNewline || $0 == ";" }.compactMap { line in
             let words: [Substring] = line.split(maxSplits: 1, whereSeparator: \.isWhitespace)
-            guard words.count == 2, words[0] == "import" || words[0] == "from" else { return [] }
-            return words[1].split(separator: ",").prefix(words[0] == "from" ? 1 : .max).map { item in
-                String(item.drop(while: \.isWhitespace).prefix { $0.isLetter || $0.isNumber || $0 == "_" })
+            return words.count == 2 && (words[0] == "import" || words[0] == "from") ? (words[0], words[1]) : nil
+        }
+    }
+
+    /// Returns the first name of each imported module.
+    private static func firstNames(in statements: [(keyword: Substring, rest: Substring)]) -> [String] {
+        statements.flatMap { keyword, rest in
+            rest.split(separator: ",").prefix(keyword == "from" ? 1 : .max).map { item in
+                String(item.drop(while: \.isWhitespace).prefix(while: self.isOfName))
             }
         }.filter { !$0.isEmpty }
     }

@@ -38,6 +38,7 @@ package enum PythonLauncher {
 
     static func start(_ interpreter: String) throws(EnvironmentError) -> any PythonTransport {
         if let substitute = self.substitute.withLock({ $0 }) { return substitute.start() }
-        return try AttachedProcess(interpreter, arguments: ["-u", "-c", PythonPackage.bootstrap])
+        // With -P, the working directory supplies no modules.
+        return try AttachedProcess(interpreter, arguments: ["-P", "-u", "-c", PythonPackage.bootstrap])
     }
 }

@@ -34,6 +34,9 @@ package struct PythonReply {
 
     package var missingModule: String? { self.header[member: "module"]?.stringValue.map(Self.printable) }
 
+    /// Whether a module is missing from an interpreter that its distribution marks as externally managed.
+    package var isOfManagedInterpreter: Bool { self.header[member: "managed"] == .boolean(true) }
+
     package var failure: PythonFailure? {
         guard let name = self.header[member: "failure"]?.stringValue else { return nil }
         let kind: PythonFailure.Kind = PythonFailure.Kind(rawValue: name) ?? .raised
