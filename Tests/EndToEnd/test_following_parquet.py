@@ -250,12 +250,13 @@ class ParquetInBucket(Folder, unittest.TestCase):
     def put(self, name, content):
         self.bucket.put(f"in/{name}", content)
 
-    def test_a_replaced_object_is_read_again_with_a_warning(self):
+    def test_a_replaced_object_is_read_again_only_if_it_rotates(self):
         self.put("a.parquet", numbers(0, 2))
         self.resume(self.sql())
         self.put("a.parquet", numbers(2, 4))
 
-        self.assertRegex(self.resume(self.sql()), "warning.*a.parquet' was (rewritten|replaced)")
+        self.assertIn("a.parquet': it was rewritten", self.resume(self.sql(), code=1))
+        self.resume(self.sql().replace("follow =", "rotates = true, follow ="))
         self.assertEqual(self.ids(), [0, 1, 2, 3])
 
 
