@@ -169,6 +169,8 @@ class FileSystem:
         try:
             if self.fs is None:
                 self.connect()
+            elif self.scheme == "ftp" and not may_repeat:
+                self.fs.keep_connected()
             return self.perform(request, body)
         except Exception as error:
             is_transient, self.fs = self.is_transient(error), None

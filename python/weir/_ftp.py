@@ -97,10 +97,12 @@ class FTP(FTPFileSystem):  # type: ignore[misc]
                    if name not in (".", "..") and facts["type"].lower() not in ("cdir", "pdir")]
         return entries if detail else [entry["name"] for entry in entries]
 
-    def _open(self, path: str, *arguments: Any, **options: Any) -> Any:
-        # A closed connection must be noticed before the first bytes are written, which cannot be repeated.
-        self.ftp.voidcmd("TYPE I")
-        return super()._open(path, *arguments, **options)
+    def keep_connected(self) -> None:
+        """Replaces a connection that the server has closed, which an upload survives because each chunk has its offset."""
+        try:
+            self.ftp.voidcmd("TYPE I")
+        except (ConnectionError, ssl.SSLError, *self.transient):
+            self._connect()
 
     def cat_file(self, path: str, start: int, end: int) -> bytes:
         self.ftp.voidcmd("TYPE I")
