@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import CoreTypes
 
 /// The decision which new objects of a listing continue the missing ones, so that no record is lost or read twice.
 struct ObjectSuccession {
@@ -174,7 +175,8 @@ struct ObjectSuccession {
             let message: String =
                 "cannot follow '\(object.path)': \(reason); restore the file and append the correction, start the job "
                 + "again without its output, or set :rotates true (rotates in SQL) to read the whole file again"
-            throw ConnectorError(.user, retry: .never, message)
+            // A materialized view answers this fault with a rebuild.
+            throw ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
         }
         try self.checkIsRead(old)
         if self.rotates == nil { self.outcome.rewritten.append(object.path) }
