@@ -70,7 +70,13 @@ struct S3Parameters: Hashable, Sendable {
     /// Refuses a misspelt name, which could send data to the wrong server; programs may use any other name.
     func checkNames() throws(ConnectorError) {
         for name in self.values.keys.sorted() where !(Self.names + Self.headerNames).contains(name) {
-            guard let nearest = NearestName.of(name, among: Self.names) else { continue }
+            let encryption: [String] = ["sse-type", "sse-key"]
+            // Objects would be written without the intended encryption.
+            let isOfEncryption: Bool = name.hasPrefix("sse") || name.contains("encryption") || name.hasPrefix("kms")
+            guard
+                let nearest = NearestName.of(name, among: Self.names + encryption)
+                    ?? (isOfEncryption ? encryption[name.contains("key") ? 1 : 0] : nil)
+            else { continue }
             throw .permanent("there is no setting s3.\(name); did you mean s3.\(nearest)?")
         }
     }
