@@ -39,7 +39,9 @@ final class RecordEncoding {
 
     /// Whether each record starts with a column that marks the row as added or retracted.
     private let marksChanges: Bool
-    private var hasWarned = false
+
+    /// The difference between clocks, by which a timestamp may be ahead and still count as the current time.
+    private static let skewMilliseconds: Int64 = 5_000
 
     /// The times by which exactly-once messages without a timestamp are ordered.
     var ordering: OrderingTimes?
@@ -78,7 +80,7 @@ final class RecordEncoding {
             rows.columns.insert(Column(.bytes, [.text("+"), .text("-")]).gathered(Selection(signs)), at: 0)
         }
         var metadata = self.layout.metadata.isEmpty ? nil : WrittenMetadata(batch.rows, self.layout)
-        if let times = metadata?.times { self.check(times) }
+        if let times = metadata?.times { try Self.check(times) }
         let written = self.form == .messages ? keys : nil
         let times = try self.ordering?.times(of: batch.rows) { SystemWallClock().millisecondsSince1970 * 1_000 }
         func append(_ row: Int, _ value: Bytes?) throws(QueryError) {
@@ -138,12 +140,16 @@ final class RecordEncoding {
         return (Selection(before), Selection(after))
     }
 
-    private func check(_ times: Column) {
-        let valid = 1...SystemWallClock().millisecondsSince1970
-        guard !self.hasWarned,
-            (0..<times.count).contains(where: { !times.isNull($0) && !valid.contains(times.int64s[$0] / 1_000) })
+    /// Throws for a timestamp that the sink would have to replace.
+    private static func check(_ times: Column) throws(QueryError) {
+        let valid: ClosedRange<Int64> = 1...SystemWallClock().millisecondsSince1970 + Self.skewMilliseconds
+        guard
+            let row = (0..<times.count).first(where: { !times.isNull($0) && !valid.contains(times.int64s[$0] / 1_000) })
         else { return }
-        self.hasWarned = true
-        self.layout.warn("a message timestamp is before 1970 or in the future, so the current time is written instead")
+        throw QueryError(
+            "invalid-value",
+            "the message timestamp \(TextConversion.text(of: times[row], .timestamptz)) is before 1970 or in the future",
+            help: "write NULL instead of such a timestamp to use the current time"
+        )
     }
 }
