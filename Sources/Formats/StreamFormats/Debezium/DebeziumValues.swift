@@ -21,9 +21,19 @@ final class DebeziumValues {
         /// Whether every string contains a JSON document.
         var isDocument = false
 
+        /// The type of the encoded value that a text column receives, if it is not a decimal.
+        var textType: SQLType?
+
+        /// Whether the values need rewriting, which those of a text column do only if the schema says so.
+        var isEncoded: Bool = true
+
         /// Returns nil if Debezium does not encode values of the type.
         init?(_ name: String, _ type: SQLType, column: String) {
-            guard type.isNumeric || type.isNested || DebeziumValues.encodedTypes.contains(type) else { return nil }
+            guard
+                type.isNumeric || type.isNested || DebeziumValues.encodedTypes.contains(type)
+                    || type == .text && name == column
+            else { return nil }
+            self.isEncoded = type != .text
             (self.field, self.name) = (Field(column, type), Buffer(copying: TextConversion.json(name: name)))
             switch type {
             case .list(let value), .map(_, let value):
@@ -40,7 +50,13 @@ final class DebeziumValues {
             self.unit = isKnown ? name.split(separator: ".").last.flatMap { DebeziumValues.units[String($0)] } : nil
             self.scale =
                 isKnown ? schema?.member("parameters")?.member("scale")?.unquoted?.integer.map { Int($0) } : nil
-            if case .structure = self.field.type {
+            if self.field.type == .text {
+                let kinds: [(suffix: String, type: SQLType)] = [
+                    ("Date", .date), ("Time", .time), ("Timestamp", .timestamp), ("Duration", .interval),
+                ]
+                self.textType = self.unit == nil ? nil : kinds.first { name.hasSuffix($0.suffix) }?.type
+                self.isEncoded = self.textType != nil || isKnown && name.hasSuffix("Decimal")
+            } else if case .structure = self.field.type {
                 DebeziumValues.adopt(schema, members: &self.parts)
             } else if !self.parts.isEmpty {
                 self.parts[0].adopt(schema?.member("items") ?? schema?.member("values"))
@@ -62,9 +78,6 @@ final class DebeziumValues {
     private var columns: [Encoded]
     private let declaredUnit: Int64?
 
-    /// The names of the text columns, in lower case, about which no warning has been sent.
-    private var textNames: Set<String>
-
     /// The receiver of the warning about a missing schema, until it has been sent.
     var warn: (@Sendable (String) -> Void)?
     private var schema = TextWriter()
@@ -81,9 +94,10 @@ final class DebeziumValues {
             column?.isKey = request.primaryKey.contains(index)
             return column
         }
-        self.textNames = Set(fields.map { request.fields[$0] }.filter { $0.type == .text }.map { $0.name.lowercased() })
-        if self.columns.isEmpty, self.textNames.isEmpty { return nil }
-        self.hasOnlyPlainNumbers = self.columns.allSatisfy { $0.field.type.isInteger || $0.field.type == .double }
+        if self.columns.isEmpty { return nil }
+        self.hasOnlyPlainNumbers = self.columns.allSatisfy {
+            !$0.isEncoded || $0.field.type.isInteger || $0.field.type == .double
+        }
     }
 
     /// Whether the rows of messages without a schema need no rewriting.
@@ -96,19 +110,6 @@ final class DebeziumValues {
         self.schema.append(schema)
         let row = schema.member("fields")?.elements.first { $0.member("field")?.string == "\"after\"" }
         Self.adopt(row, members: &self.columns)
-        for part in row?.member("fields")?.elements ?? [] { self.warnIfEncodedAsText(part) }
-    }
-
-    /// Warns if a text column receives an encoded value, which a query of an earlier release may decode itself.
-    private func warnIfEncodedAsText(_ schema: Bytes) {
-        guard let name = schema.member("name")?.unquoted?.string, schema.member("type")?.unquoted?.string != "string",
-            name.hasPrefix("io.debezium.time.") || name.hasPrefix("org.apache.kafka.connect.data."),
-            let column = schema.member("field")?.unquoted?.string, self.textNames.remove(column.lowercased()) != nil
-        else { return }
-        self.warn?(
-            "the column '\(column)' is TEXT, so it holds the undecoded form of \(name); declare it as a DECIMAL, a date or "
-                + "a time, and cast it in the query"
-        )
     }
 
     private static func adopt(_ structure: Bytes?, members: inout [Encoded]) {
@@ -132,7 +133,7 @@ final class DebeziumValues {
 
     /// Returns the rewritten row, which is valid until the next call.
     func rewritten(_ row: Bytes, onlyKey: Bool) throws(QueryError) -> Bytes {
-        guard !self.columns.isEmpty, !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
+        guard !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
         self.output.count = 0
         try self.append(container: row, parts: self.columns, areNamed: true, onlyKey: onlyKey)
         return self.output.bytes
@@ -163,12 +164,14 @@ final class DebeziumValues {
                 "\((value.unquoted ?? value).quoted) in the column '\(column.field.name)' \(problem)"
             )
         }
+        guard column.isEncoded else { return false }
+        let type: SQLType = column.textType ?? column.field.type
         if !column.parts.isEmpty, value.unquoted == nil {
             let areNamed = if case .structure = column.field.type { true } else { false }
             try self.append(container: value, parts: column.parts, areNamed: areNamed)
         } else if column.field.type == .json || column.field.type.isNested {
             return self.appendDocument(value, allowsScalars: column.isDocument)
-        } else if column.field.type == .interval {
+        } else if type == .interval {
             guard value.unquoted == nil, !value.equals(Bytes("null")) else { return false }
             guard let number = value.integer,
                 let length = Int64(exactly: Int128(number) * Int128(column.unit ?? 1_000) / 1_000)
@@ -185,7 +188,7 @@ final class DebeziumValues {
             self.output.append("\"\\\\x")
             self.output.append(hex: self.decoded.bytes)
             self.output.append("\"")
-        } else if column.field.type.isNumeric {
+        } else if type.isNumeric || type == .text {
             let variable = value[0] == UInt8(ascii: "{") ? value.member("scale")?.integer.map { Int($0) } : nil
             guard let text = (variable == nil ? value : value.member("value"))?.unquoted else { return false }
             guard let scale = variable ?? column.scale else {
@@ -197,13 +200,13 @@ final class DebeziumValues {
         } else {
             guard let number = value.integer else { return false }
             guard !Self.infinities.contains(number) else { throw invalid("stands for infinity, which is out of range") }
-            let isTime = column.field.type == .time
+            let isTime = type == .time
             guard let unit = column.unit ?? self.declaredUnit ?? (number == 0 ? 1 : nil) else {
                 // The JSON reader infers the unit from 13, 16 or 19 digits. Debezium never writes seconds.
                 if !isTime, number > 0, value.count >= 13, value.count % 3 == 1 { return false }
                 throw invalid("has an unknown unit; enable schemas, or set the option time_unit to 'ms', 'us' or 'ns'")
             }
-            guard self.appendTime(number, unit: unit, isTimeOfDay: isTime) else { throw invalid("is out of range") }
+            guard self.appendTime(number, unit: unit, as: type) else { throw invalid("is out of range") }
         }
         return true
     }
@@ -230,7 +233,8 @@ final class DebeziumValues {
         return true
     }
 
-    private func appendTime(_ number: Int64, unit: Int64, isTimeOfDay: Bool) -> Bool {
+    private func appendTime(_ number: Int64, unit: Int64, as type: SQLType) -> Bool {
+        let isTimeOfDay: Bool = type == .time
         let nanoseconds = Int128(number) * Int128(unit)
         guard let time = Int64(exactly: nanoseconds / 1_000 - (nanoseconds % 1_000 < 0 ? 1 : 0)),
             time.magnitude < 1 << 62, !isTimeOfDay || time >= 0
@@ -240,7 +244,7 @@ final class DebeziumValues {
             self.output.append(time: time.magnitude)
         } else {
             let (days, rest) = CivilDate.split(time)
-            self.output.append(days: days, time: rest)
+            self.output.append(days: days, time: type == .date ? nil : rest)
         }
         self.output.append("\"")
         return true
