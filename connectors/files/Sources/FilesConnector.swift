@@ -174,7 +174,7 @@ public struct FilesConnector: ConnectorFactory {
             readsFolders: call.boolean("folders") ?? false,
             ends: ends,
             delimiter: try Self.delimiter(of: call),
-            remote: try self.remoteInput(of: call),
+            remote: try self.remoteInput(of: call, allowsPartial: selection.allowsPartial),
             nodes: patterns.isEmpty ? nil : self.cluster.map { ($0, selection) },
             allowsPartial: selection.allowsPartial
         )

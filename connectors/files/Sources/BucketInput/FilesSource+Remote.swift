@@ -36,7 +36,7 @@ extension FilesSource {
 
 extension FilesConnector {
     /// Returns the remote part of a source's input, or nil if all of its paths are local.
-    func remoteInput(of call: ConnectorSettings) throws(ConnectorError) -> RemoteInput? {
+    func remoteInput(of call: ConnectorSettings, allowsPartial: Bool) throws(ConnectorError) -> RemoteInput? {
         let urls = call.texts.compactMap { ObjectURL($0) }
         guard let first = urls.first else { return nil }
         guard let stores = self.stores else {
@@ -49,6 +49,6 @@ extension FilesConnector {
         guard !follows || urls.count == call.texts.count else {
             throw call.error("one source cannot follow both local files and a bucket; use a union of two sources")
         }
-        return RemoteInput(urls, isRecursive: call.boolean("recursive"), stores: stores)
+        return RemoteInput(urls, isRecursive: call.boolean("recursive"), allowsPartial: allowsPartial, stores: stores)
     }
 }

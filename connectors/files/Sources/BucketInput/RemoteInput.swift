@@ -12,12 +12,14 @@ final class RemoteInput: Sendable {
     let patterns: [Pattern]
     let stores: any ObjectStores
     private let isRecursive: Bool?
+    private let allowsPartial: Bool
     private let files = ObjectFiles()
 
     /// The version of each resource, by the bytes of its name.
     private let versions = Mutex<[[UInt8]: String]>([:])
 
-    init(_ urls: [ObjectURL], isRecursive: Bool?, stores: any ObjectStores) {
+    init(_ urls: [ObjectURL], isRecursive: Bool?, allowsPartial: Bool = false, stores: any ObjectStores) {
+        self.allowsPartial = allowsPartial
         var (patterns, seen, counts) = ([Pattern](), Set<[UInt8]>(), [String: Int]())
         for url in urls where seen.insert(Array(url.text.utf8)).inserted {
             // Web addresses may differ only in their queries.
@@ -91,17 +93,15 @@ final class RemoteInput: Sendable {
         let isFolder = KeyPattern(url.key, isRecursive: nil).prefix == url.key
         let whole = isFolder && self.isRecursive != false ? url.folderPrefix : nil
         let found: [ObjectVersion]
-        var warning: String?
         do {
             found = try CommittedObjects.select(in: store, wholeFolder: whole, noting: note) {
                 () throws(ConnectorError) in
-                try self.matches(of: url, in: store, isFolder: isFolder, hasFolders: &hasFolders, warning: &warning)
+                try self.matches(of: url, in: store, isFolder: isFolder, hasFolders: &hasFolders)
             }
         } catch {
             guard error.objectFailure == .denied, !named.isEmpty else { throw error }
             return named
         }
-        if let warning { note(warning) }
         if found.isEmpty, let denial { throw denial }
         return found.isEmpty ? named : found
     }
@@ -110,8 +110,7 @@ final class RemoteInput: Sendable {
         of url: ObjectURL,
         in store: any ObjectStore,
         isFolder: Bool,
-        hasFolders: inout Bool,
-        warning: inout String?
+        hasFolders: inout Bool
     ) throws(ConnectorError) -> [ObjectVersion] {
         let folder = url.folderPrefix
         let pattern =
@@ -123,7 +122,7 @@ final class RemoteInput: Sendable {
             // A key may contain literal wildcard characters, as in "a[1].txt".
             if page.folders.contains(folder) || page.objects.contains(where: { $0.key.utf8.starts(with: folder.utf8) })
             {
-                return try self.matches(of: url, in: store, isFolder: true, hasFolders: &hasFolders, warning: &warning)
+                return try self.matches(of: url, in: store, isFolder: true, hasFolders: &hasFolders)
             }
             if !url.key.contains("*"), let exact = page.objects.first(where: { $0.key == url.key }) { return [exact] }
         }
@@ -137,7 +136,7 @@ final class RemoteInput: Sendable {
             if match == .skippedFolder { hasFolders = true }
             return match == .file && (object.byteCount > 0 || !markers.contains(object.key + "/"))
         }
-        warning = try TableLayout.check(objects, from: page, of: pattern.prefix, isFolder: isFolder, in: store)
+        if isFolder || !self.allowsPartial { try TableLayout.check(objects, from: page, of: pattern.prefix, in: store) }
         return objects
     }
 

@@ -48,7 +48,6 @@ struct FileFinder {
     private var files: [File] = []
     private var identities: Set<FileIdentity> = []
     private var skippedDirectories: [String] = []
-    private var remarks: [String] = []
 
     /// The number of files that the current pattern matched, including files found earlier.
     private var foundCount = 0
@@ -78,7 +77,7 @@ struct FileFinder {
         finder.readsPipes = readsPipes
         var skipped: [(pattern: String, directory: String)] = []
         for pattern in patterns {
-            try finder.find(pattern)
+            try finder.find(pattern, allowsPartial: allowsPartial)
             if isRecursive == nil { skipped += finder.skippedDirectories.map { (pattern, $0) } }
         }
         try finder.checkNothingIsOmitted(in: skipped)
@@ -92,7 +91,7 @@ struct FileFinder {
         }
         try Self.checkAreWhole(unique)
         let warnings = try IncompleteOutput.check(unique.lazy.map(\.path), allowsPartial: allowsPartial)
-        return (unique, finder.remarks + warnings)
+        return (unique, warnings)
     }
 
     /// Returns an explanation if any pattern matches no files, or nil if all patterns match.
@@ -137,7 +136,9 @@ struct FileFinder {
         finder.isFollowing = true
         var skipped: [(pattern: String, directory: String)] = []
         for pattern in patterns {
+            let start: Int = finder.files.count
             _ = try finder.search(for: pattern)
+            if !allowsPartial { try TableLayout.check(finder.files[start...], of: pattern, allowsPartial: false) }
             if isRecursive == nil { skipped += finder.skippedDirectories.map { (pattern, $0) } }
         }
         try finder.checkNothingIsOmitted(in: skipped)
@@ -165,10 +166,10 @@ struct FileFinder {
         }
     }
 
-    private mutating func find(_ text: String) throws(ConnectorError) {
+    private mutating func find(_ text: String, allowsPartial: Bool) throws(ConnectorError) {
         let start = self.files.count
         if let reason = try self.search(for: text) { throw ConnectorError(.user, retry: .never, reason) }
-        if let warning = try TableLayout.check(self.files[start...], of: text) { self.remarks.append(warning) }
+        try TableLayout.check(self.files[start...], of: text, allowsPartial: allowsPartial)
     }
 
     /// Finds the files that match one pattern.

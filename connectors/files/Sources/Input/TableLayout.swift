@@ -49,13 +49,12 @@ struct TableLayout {
         }
     }
 
-    /// Refuses a folder that has the data files of a table, and returns a warning if a pattern selects such files.
+    /// Refuses the data files of a table.
     private static func check(
         _ paths: some Sequence<String>,
-        folder: String?,
         name: (_ root: String) -> String,
         hasLog: (TableLayout, _ root: String, _ file: String) -> Bool
-    ) throws(ConnectorError) -> String? {
+    ) throws(ConnectorError) {
         var seen: Set<String> = []
         for path in paths where path.hasSuffix(".parquet") {
             var root = BucketName.split(path).folder
@@ -67,11 +66,10 @@ struct TableLayout {
                     && seen.insert(root + "\0" + layout.log).inserted
                 {
                     guard hasLog(layout, root, path) else { continue }
-                    let reason = "its files include deleted and replaced rows; \(layout.advice)"
-                    guard let folder else { return "'\(name(root))' is \(layout.title), so \(reason)" }
-                    let message =
-                        "cannot read '\(folder)' as plain files: '\(name(root))' is \(layout.title), so \(reason), or "
-                        + "read all files anyway with '\(FileFinder.join(folder, "**/*.parquet"))'"
+                    let message: String =
+                        "cannot read '\(name(root))' as plain files: it is \(layout.title), so its files include deleted "
+                        + "and replaced rows; \(layout.advice), or read them anyway with a pattern such as "
+                        + "'**/*.parquet' and :allow-partial true (allow_partial in SQL)"
                     throw ConnectorError(.user, retry: .never, message)
                 }
                 let (outer, last) = BucketName.split(String(root.dropLast()))
@@ -79,14 +77,17 @@ struct TableLayout {
                 root = outer
             }
         }
-        return nil
     }
 
-    /// Checks the local files that one pattern matches.
-    static func check(_ files: ArraySlice<FileFinder.File>, of pattern: String) throws(ConnectorError) -> String? {
-        let kind = (try? FileStatus(of: pattern))?.kind
-        guard kind != .file else { return nil }
-        return try self.check(files.lazy.map(\.path), folder: kind == nil ? nil : pattern) {
+    /// Checks the local files that one pattern matches; `allowsPartial` does not apply to a whole folder.
+    static func check(
+        _ files: ArraySlice<FileFinder.File>,
+        of pattern: String,
+        allowsPartial: Bool
+    ) throws(ConnectorError) {
+        let kind: FileStatus.Kind? = (try? FileStatus(of: pattern))?.kind
+        guard kind != .file, kind != nil || !allowsPartial else { return }
+        try self.check(files.lazy.map(\.path)) {
             $0.isEmpty ? "." : $0
         } hasLog: { layout, root, _ in
             (try? DirectoryListing.ifExists(root + layout.log))?.names.contains { $0.hasPrefix(layout.entry) } == true
@@ -98,12 +99,11 @@ struct TableLayout {
         _ objects: [ObjectVersion],
         from page: ObjectPage,
         of prefix: String,
-        isFolder: Bool,
         in store: any ObjectStore
-    ) throws(ConnectorError) -> String? {
-        guard objects.contains(where: { $0.key.hasSuffix(".parquet") }) else { return nil }
+    ) throws(ConnectorError) {
+        guard objects.contains(where: { $0.key.hasSuffix(".parquet") }) else { return }
         let folders = Set(page.objects.lazy.map { BucketName.split($0.key).folder }).union(page.folders)
-        return try self.check(objects.lazy.map(\.key), folder: isFolder ? store.name(of: prefix) : nil) {
+        try self.check(objects.lazy.map(\.key)) {
             store.name(of: $0)
         } hasLog: { layout, root, file in
             // The log may be outside the listing. The writers of these formats put a UUID in each file name.
