@@ -741,7 +741,7 @@ let testTargets: [Target] = [
     tests("ExpressionsTests", ["Columns", "CoreTypes", "Expressions", "SQLSyntax"]),
     tests("SQLBinderTests", ["Columns", "Expressions", "QueryPlan", "SQLBinder", "SQLSyntax"]),
     tests("QueryEngineTests", ["Columns", "CoreTypes", "Expressions", "QueryEngine", "QueryPlan"]),
-    tests("ParquetTests", ["Columns", "CoreTypes", "Parquet"], resources: ["Fixtures"]),
+    tests("ParquetTests", ["Columns", "CoreTypes", "Parquet", "TableKit"], resources: ["Fixtures"]),
     tests(
         "TableFormatsTests",
         [

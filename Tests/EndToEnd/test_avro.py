@@ -23,6 +23,7 @@ RECORDED = json.loads((FIXTURES / "messages.json").read_text())
 MESSAGES = {name: [tuple(map(bytes.fromhex, parts)) for parts in messages] for name, messages in RECORDED["topics"].items()}
 CLICKS = [["NZ", "a\nb", 1], ["DE", "c", 2], ["NZ", "d", 3], ["NZ", "header", 0]]
 ONCE = ["--until-idle", "200ms", "--drain"]
+ROUNDED_TYPES = "read_avro('types.avro', types => {'nanos': 'TIMESTAMP'})"
 TYPES = {
     "flag": True, "least": -2**63, "single": 0.1, "raw": "\\x00ff", "price": -1.28, "wide": 1 - 10**38, "huge": "-12345.5" + "0" * 37,
     "free": "1.23", "uuid": "00010203-0405-0607-0809-0a0b0c0d0e0f", "day": "1969-12-31", "clock": "00:00:01.5",
@@ -120,12 +121,13 @@ class AvroFiles(WithFixtures):
             self.assertIn(b"avro.codec" + long(len(codec)) + codec.encode(), (self.directory / f"copy-{codec}.avro").read_bytes())
 
     def test_every_type_is_read_and_written(self):
-        found = self.rows("FROM 'types*.avro'", "COPY (FROM 'types.avro') TO 'types-copy.avro';")
+        self.assertIn("'nanos' has nanoseconds", self.run_sql("FROM 'types.avro'").stderr)
+        found = self.rows("FROM " + ROUNDED_TYPES.replace("types.", "types*."), f"COPY (FROM {ROUNDED_TYPES}) TO 'types-copy.avro';")
         self.assertEqual(found, [list(TYPES.values()), [None] * len(TYPES)] * 2)
         self.assertIn(b'["null","float"]', (self.directory / "types-copy.avro").read_bytes())
 
     def test_files_with_different_schemas_are_united(self):
-        query = "SELECT typeof(max(id)), count(extra), max(value), count(*) FROM read_avro(['empty.avro', 'codec-xz.avro', 'strings.avro'])"
+        query = "SELECT typeof(max(id)), count(extra), max(value), count(*) FROM read_avro(['empty.avro', 'codec-xz.avro', 'strings.avro'], union_by_name => true)"
         self.assertEqual(self.rows(query), [["BIGINT", 0, "b", 102]])
 
     def test_a_readers_schema_renames_promotes_and_adds_fields(self):
@@ -168,7 +170,7 @@ class AvroFiles(WithFixtures):
         schema = record({"name": "v", "type": ["int", "long", "null", "Card"]})
         values = [1, 2**40, None, {"v": {"v": 2}}]
         listed = ", ".join(f"('{json.dumps(value)}'::JSON)" for value in values)
-        copy = f"COPY (FROM (VALUES {listed}) t(v)) TO 'union.avro' (SCHEMA '{schema}');"
+        copy = f"COPY (FROM (VALUES {listed}) t(v)) TO 'union.avro' (SCHEMA '{schema}', UNIONS 'plain');"
         self.assertEqual(self.rows("FROM 'union.avro'", copy), [[value] for value in values])
 
     def test_array_blocks_with_sizes_are_read_and_skipped(self):
@@ -238,7 +240,7 @@ class AvroFiles(WithFixtures):
         self.assertEqual(json.loads(self.output)["b"], [1.5, "-0.12345678901234567891"])
 
     def test_a_stream_reads_and_writes_files(self):
-        done = self.run_sql("COPY (FROM 'types.avro') TO 'parts' (FORMAT avro)", "--mode", "stream")
+        done = self.run_sql(f"COPY (FROM {ROUNDED_TYPES}) TO 'parts' (FORMAT avro)", "--mode", "stream")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(self.rows("FROM 'parts/*.avro' WHERE flag"), [list(TYPES.values())])
 
@@ -314,6 +316,9 @@ class AvroTopics(WithFixtures):
         table = self.table(self.topic([good, *bad, good]), "id INT, page TEXT", dead_letter_path="dead")
         self.assertEqual(self.stream(table, "SELECT id FROM t"), [[1], [1]])
         self.assertEqual(sum(len(part.read_bytes().splitlines()) for part in (self.directory / "dead").glob("part-*")), len(bad))
+        self.assertEqual(self.batch(table.replace("'dead'", "'batch-dead'"), "SELECT id FROM t"), [[1], [1]])
+        letters = [json.loads(line) for part in (self.directory / "batch-dead").glob("part-*") for line in part.open()]
+        self.assertEqual([letter["offset"] for letter in letters], [1, 2, 3, 4, 5, 6])
 
     def test_an_incompatible_schema_stops_a_job_that_skips_errors(self):
         for topic, message in [("retyped", "from TEXT to INTEGER"), ("orders", "use the format 'protobuf'")]:
@@ -384,10 +389,10 @@ class AvroTopics(WithFixtures):
         source = f"""(kafka-topic "{topic}" :brokers "{self.address}" :format 'protobuf :registry "{self.registry.url}" :message "Order")"""
         self.assertEqual(self.printed(f"(define-stream-processor ids :source {source} :on-error 'skip (map :id))", *ONCE), ["-1", "0", "2"])
 
-    def test_a_protobuf_type_that_the_descriptor_set_lacks_is_reported(self):
+    def test_a_protobuf_type_that_the_descriptor_set_lacks_is_malformed(self):
         topic = self.topic([(b"", b"\0\0\0\0\1\2\x40", b"")])
-        self.batch(self.table(topic, "id BIGINT", format="protobuf", registry="", schema="order.desc", message="Order"))
-        self.assertIn("that the descriptor set lacks", self.log)
+        table = self.table(topic, "id BIGINT", format="protobuf", registry="", schema="order.desc", message="Order")
+        self.assert_fails(table + "FROM t", "that the descriptor set lacks", *ONCE)
 
     def test_a_registry_may_compile_protobuf_only_by_id(self):
         self.registry.compiled_path = "/schemas/"

@@ -35,14 +35,14 @@ class AvroUnions(test_avro.WithFixtures):
         self.assertEqual(path.read_bytes()[-16 - len(block):-16], block)
         path.unlink()
 
-    def assert_writes(self, query, values):
-        done = self.run_sql(f"COPY ({query}) {SINK}")
+    def assert_writes(self, query, values, unions="plain"):
+        done = self.run_sql(f"COPY ({query}) {SINK[:-1]}, UNIONS '{unions}')")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assert_written(values)
 
     def assert_copied(self, kind, values, unions="plain", schema=None):
         self.given(kind, values, schema)
-        self.assert_writes(f"FROM read_avro('in.avro', unions => '{unions}')", values)
+        self.assert_writes(f"FROM read_avro('in.avro', unions => '{unions}')", values, unions)
         avro = f":format 'avro :unions '{unions}"
         self.copy(f'(distributed-files "in.avro" {avro})', f'(distributed-path "out" {avro} :schema "v.avsc" :compression \'none)',
                   "--overwrite", "--parallelism", "1")
@@ -63,11 +63,10 @@ class AvroUnions(test_avro.WithFixtures):
         self.assert_copied(["double", "long"], [long(0) + struct.pack("<d", 5), long(1) + long(2**60 + 1)])
         self.assert_copied(["float", "double"], [long(1) + struct.pack("<d", 0.1)])
 
-    def test_a_number_that_may_be_widened_warns_unless_unions_are_named(self):
+    def test_a_number_that_may_be_widened_needs_the_option_unions(self):
         for kinds, value in (["int", "long"], long(7)), (["float", "double"], struct.pack("<f", 1.5)):
             self.given(kinds, [long(0) + value])
             self.assertIn(f"'v' has a union of {' and '.join(kinds)}", self.run_sql(f"COPY (FROM 'in.avro') {SINK}").stderr)
-            (self.directory / "out.avro").unlink()
 
             done = self.run_sql(f"COPY (FROM read_avro('in.avro', unions => 'named')) {SINK[:-1]}, UNIONS 'named')")
 
@@ -79,9 +78,10 @@ class AvroUnions(test_avro.WithFixtures):
         job = self.write("widen.fl", """(define-dataflow copy (source s (distributed-files "in.avro" :format 'avro))
             (sink s (distributed-path "widened" :format 'avro :schema "v.avsc")))""")
 
-        done = subprocess.run([harness.WEIR, "run", job], cwd=self.directory, capture_output=True, text=True, check=True,
+        done = subprocess.run([harness.WEIR, "run", job], cwd=self.directory, capture_output=True, text=True, check=False,
                               timeout=harness.WAIT_SECONDS)
 
+        self.assertNotEqual(done.returncode, 0)
         self.assertIn("has a union of int and long", done.stderr)
 
     def test_only_records_that_could_be_confused_have_a_name(self):

@@ -151,10 +151,10 @@ class ParquetInFolder(Folder, unittest.TestCase):
         self.assertEqual(self.rows(), self.rows("once"))
         self.assertEqual(self.ids(), [0, 1, 2])
 
-    def test_a_missing_column_is_null_with_a_warning(self):
+    def test_a_missing_column_is_null(self):
         self.put("a.parquet", numbers(0, 1))
 
-        self.assertIn("'in/a.parquet' has no column 'name'", self.resume(self.sql("id INT, name TEXT")))
+        self.assertNotIn("warning", self.resume(self.sql("id INT, name TEXT")))
         self.assertEqual([row.get("name") for row in self.rows()], [None])
 
     def test_an_incompatible_file_is_named(self):

@@ -170,13 +170,18 @@ class Layout(Formats):
         self.write("in.csv", "0,1\n0,1\n")
         self.expect(self.weir(job(table(), '(get row "0") (get row "1")')), ["0\t1"])
 
-    def test_a_last_line_of_totals_is_reported(self):
+    def test_a_last_line_of_totals_is_refused(self):
         self.write("in.csv", 'id,k,v\n1,a,5\n"Grand Total",,5\n,,\n')
-        self.expect(self.weir(job(table())), ["a\t5", "\t5"], "Grand Total")
+        self.assertRegex(self.weir(job(table())).stderr_text, "failed.*Grand Total")
+        self.expect(self.weir(job(table(":header true :skip-totals true"))), ["a\t5"])
 
-    def test_swallowed_lines_are_reported_far_into_a_file_with_tabs(self):
+    def test_swallowed_lines_are_refused_far_into_a_file_with_tabs(self):
         self.write("in.csv", "k\tv\n" + FILLER.replace(",", "\t") + 'b\t"x\nb\ty"\n' + "a\t2\n" * 50)
-        self.expect(self.weir(job(table(), "(get row :k) 1", SUM)), ["a\t20050", "b\t1"], ":quote false")
+        self.assertRegex(self.weir(job(table(), "(get row :k) 1", SUM)).stderr_text, "failed.*:quote false")
+
+    def test_a_quote_may_follow_a_separator_that_otherwise_has_a_space(self):
+        self.write("in.csv", 'v, k\n1, a\n2,"b,c"\n')
+        self.expect(self.weir(job(table())), ["a\t1", "b,c\t2"])
 
     def test_holes_in_a_table_are_skipped(self):
         content = bytes(5000) + b"k,v\na,1\n" + bytes(64) + b'"b",2' + bytes(400_000) + b"c,3\n" + bytes(100)

@@ -97,10 +97,10 @@ class ParquetTypes(test_file_output.WithFiles):
             self.assertRegex(warnings, "'us'.* count microseconds; to get milliseconds, divide them by 1000")
             self.assertEqual("".join(path.read_text() for path in self.parts()).split(), ["1709683200000", "90000"])
 
-    def test_only_dropped_nanoseconds_cause_a_warning(self):
+    def test_only_used_nanoseconds_are_refused(self):
         folder = harness.ROOT / "Tests/ParquetTests/Fixtures"
         for options in ([], ["--processes", "2"]):
-            self.assertEqual(self.weir("sql", f"FROM '{folder}/types.parquet'", *options).stderr.count("has nanoseconds"), 1)
+            self.assertIn("has nanoseconds", self.weir("sql", f"FROM '{folder}/types.parquet'", *options, code=1).stderr)
         exact = self.weir("sql", f"SELECT count(*) FROM '{folder}/types.parquet'; FROM '{folder}/int96.parquet'")
         self.assertNotIn("nanoseconds", exact.stderr)
 

@@ -121,7 +121,10 @@ class S3InputBatch(WithBucket):
         for day, columns in enumerate(["1 AS a, 1 AS b", "NULL::INT AS a, 1.5::DOUBLE AS b, 1 AS c", "1 AS a, 1 AS b"]):
             self.upload(f"SELECT {columns}", f"t/day={day}/a.parquet")
         self.assertEqual(self.sql(f"SELECT count(a) FROM '{self.url('t')}'"), ["2"])
-        self.assertRegex(self.errors, "column 'c'.*union_by_name")
+        for day, columns in enumerate(["1 AS a", "1 AS a, 1 AS c", "1 AS a"]):
+            self.upload(f"SELECT {columns}", f"u/day={day}/a.parquet")
+        self.sql(f"SELECT * FROM '{self.url('u')}'", statuses=(1, 2))
+        self.assertRegex(self.errors, "(?s)column 'c'.*union_by_name")
         self.sql(f"SELECT sum(b) FROM '{self.url('t')}'", statuses=(1, 2))
         self.assertIn("wider type", self.errors)
         self.assertEqual(self.sql(f"SELECT sum(b), sum(c) FROM read_parquet('{self.url('t')}', union_by_name => true)"), ["3.5,1"])

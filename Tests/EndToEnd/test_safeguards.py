@@ -132,11 +132,11 @@ SAFEGUARDS = {
     "edited_aggregate": Safeguard("warning: .* loses sum.*, and gains .*, which is null", *stream_only(
         NO_STATE, Case(LISP_WINDOW, edit=("(sum :cents)", "(sum :net_amount)")), Case(SQL_WINDOW, edit=("2 *", "100 *")))),
     "misspelt_field": Safeguard("(?is)netAmount.*did you mean \\W?net_amount", *batch_and_stream(
-        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"))),
+        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"), fails=True)),
         needs_records=True),
     "misspelt_field_of_second_source": Safeguard("(?s)raeson.*did you mean \\W?reason", *batch_and_stream(
         Case(lisp("(union sales reasons)", BOTH + "(flow reasons refunds (map (lambda (refund) [(get refund :raeson)])))"), fails=True),
-        Case(sql("SELECT shop FROM sales UNION ALL SELECT raeson FROM refunds"))), needs_records=True),
+        Case(sql("SELECT shop FROM sales UNION ALL SELECT raeson FROM refunds"), fails=True)), needs_records=True),
     "misspelt_time": Safeguard(r"no record so far has the field soldat; did you mean sold_at\?(?!.*skip)", *stream_only(
         NO_TIME,
         Case(lisp("sales", '(source sales (distributed-files "@folder@/sales.jsonl" :follow true) :time :soldat)')),
@@ -296,7 +296,7 @@ class Safeguards(harness.WithCluster):
 
     def test_the_suggestion_can_be_any_field_of_a_wide_record(self):
         self.write(f"{self.name}/sales.jsonl", json.dumps({f"field{n}": n for n in range(50)} | RECORDS["sales"][0]) + "\n")
-        self.assertIn("did you mean net_amount?", self.errors(sql("FROM sales", "netAmount INT")))
+        self.assertIn("did you mean net_amount?", self.run_locally(sql("FROM sales", "netAmount INT")).stderr)
 
     def test_each_branch_is_checked_in_each_process(self):
         for field in ("left", "right"):

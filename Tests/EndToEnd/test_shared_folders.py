@@ -178,9 +178,9 @@ class SharedFolders(WithPlaces):
                                       ("Iceberg", "metadata/snap-1.avro", "data"), ("Paimon", "snapshot/snapshot-1", "bucket-0")]:
                 place.put(f"{title}/{log}", "{}")
                 place.put(f"{title}/{inner}/{DELTA_FILE}", (self.directory / "one.parquet").read_bytes())
-                for folder in [title, f"{title}/{inner}"]:
+                for folder in [title, f"{title}/{inner}", f"{title}/**/*.parquet"]:
                     self.assertIn(f"{title} table", self.sql(f"FROM '{place.url(folder)}'", status=1).stderr)
-                self.assertIn(f"{title} table", self.sql(f"FROM '{place.url(title)}/**/*.parquet'").stderr)
+                self.sql(f"FROM read_parquet('{place.url(title)}/**/*.parquet', allow_partial => true)")
             copy = f"COPY (SELECT 2 AS id, 1 AS day) TO '{place.url('Delta')}' (FORMAT parquet, PARTITION_BY (day), OVERWRITE_PARTITIONS)"
             self.assertIn("Delta table", self.sql(copy, status=1).stderr)
             for target in "Delta/day=1", f"Delta/day=1/{DELTA_FILE}":
@@ -211,23 +211,22 @@ class SharedFolders(WithPlaces):
         table = "CREATE TABLE t (id INT, k TEXT) WITH (path = 'disk/json', follow = true, hive_partitioning = false);"
         self.assertEqual(self.rows(table + "FROM t", *IDLE), ["0,", "1,", "2,", "3,"])
 
-    def test_a_fluentai_append_with_other_columns_warns(self):
+    def test_a_fluentai_append_with_a_renamed_column_is_refused(self):
         self.feed(1)
         program = """(define-stream-processor job :source (distributed-files "input.jsonl" :format 'json) :time :id
           :sink (distributed-path "typed" :format 'parquet :append true :columns [[:id 'integer] [:%s 'string]]) (filter :id))"""
-        for column, warning in ("price", ""), ("price", ""), ("cost", "'price' will be NULL in the new rows"):
-            errors = self.weir("run", self.write("job.fl", program % column)).stderr
-            self.assertIn(warning, errors)
-            self.assertEqual(errors.count("other columns"), bool(warning))
+        for column, status in ("price", 0), ("price", 0), ("cost", 1):
+            errors = self.weir("run", self.write("job.fl", program % column), status=status).stderr
+        self.assertIn("it has the column 'price', but the new rows have 'cost'", errors)
 
-    def test_an_append_with_other_columns_warns(self):
+    def test_an_append_with_a_renamed_column_is_refused(self):
         self.feed(1)
         for place, mode in zip(self.places.values(), ["stream", "batch"], strict=True):
             copy = f"COPY (SELECT %s FROM 'input.jsonl') TO '{place.url('out')}' (FORMAT parquet, APPEND);"
-            for _ in range(2):
-                self.assertNotIn("warning", self.sql(copy % "id, 2 AS price", "--mode", mode).stderr)
-            self.assertRegex(self.sql(copy % "id::TEXT AS id, 2 AS cost", "--mode", mode).stderr,
-                             "'price' will be NULL in the new rows, 'id' is TEXT instead of BIGINT, 'cost' will be NULL in the old")
+            for columns in "id, 2 AS price", "id, 2 AS price, 3 AS added":
+                self.assertNotIn("warning", self.sql(copy % columns, "--mode", mode).stderr)
+            for columns, error in ("id, 2 AS cost", "new rows have 'cost'"), ("id::TEXT AS id", "that of the new rows is TEXT"):
+                self.assertIn(error, self.sql(copy % columns, "--mode", mode, status=2 if mode == "stream" else 1).stderr)
 
     def test_the_settings_of_new_objects_become_headers(self):
         settings = ["-Ds3.sse.type=kms", "-Ds3.sse.key=pay", "-Ds3.acl=private", "-Ds3.storage-class=standard_ia",

@@ -53,6 +53,8 @@ class SQLValues(harness.WithDirectory):
             ("a BYTEA, b BOOLEAN, c TEXT[]", '\\\\x00ff\tt\t{a,"b c",NULL}\n'), ("line TEXT", "a,b\n\nc\n"),
             ("note TEXT, id INT", "id,1\nb,2\n", "CSV"), (NOTES, "unknown,a\n2,b\n", "CSV NULL 'unknown'"),
             (TEXTS, "Leeds\tunknown\nReno\t89501\nEly\t55731\n"), (NOTES, "1\t\\N\n", "", "in.tsv"),
+            (NOTES, "id,note\n1,a\n", "CSV"), (TEXTS, "name,zip\na, b\nname,zip\n", "CSV"), (TEXTS, "zip,name\na,b\n", "CSV HEADER"),
+            (TEXTS, "a, 1\nTotal, 1\n", "CSV"), (NOTES, "1;a\n", "CSV"), (NOTES, "1|a\\tb\n", "(DELIMITER '|')"), (NOTES, '\\N\t"a"\n'),
         ]:
             with self.subTest(case):
                 self.same(self.copy(*case))
@@ -65,26 +67,23 @@ class SQLValues(harness.WithDirectory):
         for options in ["", "(FORMAT text)"]:
             self.same(self.copy(NOTES, text, options))
 
-    def test_copy_still_detects_the_dialect_and_header_of_csv(self):
-        texts = ["1,a\n2,b\n", "id,note\n1,a\n2,b\n", "note;id\na;1\nb;2\n", "number,remark\n1,a\n2,b\n", '1\t"a"\n2\t"b"\n',
+    def test_copy_without_a_format_detects_the_dialect_and_header_of_csv(self):
+        texts = ["1,a\n2,b\n", "id,note\n1,a\n2,b\n", "note;id\na;1\nb;2\n", "number,remark\n1,a\n2,b\n",
                  "note\tid\na\t1\nb\t2\n", "id\tnote\n1\ta\n2\tb\n", "number\tremark\n1\ta\n2\tb\n", "Notes\nid,x,note\n1,,a\n2,,b\n"]
-        for case in itertools.product(texts, ["", "CSV"], ["in.csv", "in.txt"]):
+        for case in itertools.product(texts, [""], ["in.csv", "in.txt"]):
             with self.subTest(case):
                 self.assertEqual(self.sql.query(self.copy(NOTES, *case)), [("1", "a"), ("2", "b")])
 
-    def test_an_ambiguous_file_causes_a_warning_until_an_option_decides(self):
-        for columns, text, options, warning, advice in [
-            (NOTES, "one,a\n2,b\n", "CSV", "is skipped as a header", "(FORMAT csv, header => true)"),
-            (NOTES, "\\N,a\n", "", "is not NULL", "NULL '\\N'"),
-            (TEXTS, "name,shop\na,b\n", "CSV", "is read as data", "(FORMAT csv, header => false)"),
-            (NOTES, "1,C:\\new\n", "(DELIMITER ',')", "is read as CSV", "(FORMAT csv)"),
-            (NOTES, "1|a\\tb\n", "(DELIMITER '|')", "decodes its backslashes", "(FORMAT text, DELIMITER '|')"),
-            (NOTES, '1\t"a"\n', "", "is read as CSV", "(FORMAT csv)"), (NOTES, '\\N\t"a"\n', "", "keeps its quotes", "(FORMAT text)"),
+    def test_an_ambiguous_file_is_refused_until_an_option_decides(self):
+        for text, options, error, advice, rows in [
+            ("\\N,a\n", "", "could be NULL or text", "NULL '\\N'", [(None, "a")]),
+            ("1,C:\\new\n", "(DELIMITER ',')", "looks like CSV", "(FORMAT csv)", [("1", "C:\\new")]),
+            ('1\t"a"\n', "", "looks like CSV", "(FORMAT text)", [("1", '"a"')]),
         ]:
             with self.subTest(text):
-                rows = self.sql.query(self.copy(columns, text, options))
-                self.assertIn(warning, self.warnings())
-                self.assertEqual((self.sql.query(self.copy(columns, text, advice)), self.warnings()), (rows, ""))
+                with self.assertRaisesRegex(pgwire.Error, error):
+                    self.sql.query(self.copy(NOTES, text, options))
+                self.assertEqual((self.sql.query(self.copy(NOTES, text, advice)), self.warnings()), (rows, ""))
 
     def test_copy_refuses_a_numeric_that_is_not_a_number(self):
         with self.assertRaisesRegex(pgwire.Error, "NaN"):
@@ -94,15 +93,15 @@ class SQLValues(harness.WithDirectory):
         with self.assertRaisesRegex(pgwire.Error, "12,5"):
             self.sql.query(self.copy("n NUMERIC(9, 3)", "12,5\n1.234\n", "(FORMAT text)"))
 
-    def test_copy_warns_if_it_treats_a_header_differently_from_postgres(self):
-        self.sql.run(self.copy(TEXTS, "zip,name\na,b\n", "CSV HEADER") + f"; COPY t TO '{self.directory}/out.csv' CSV")
-        self.assertRegex(self.warnings(), "matched by name.*writes a header")
+    def test_copy_writes_csv_without_a_header(self):
+        self.sql.run(f"COPY (SELECT 1 AS a) TO '{self.directory}/out.csv' CSV")
+        self.assertEqual((self.directory / "out.csv").read_text(), "1\n")
 
-    def test_a_table_warns_of_a_later_file_without_a_header(self):
+    def test_a_table_refuses_a_later_file_without_a_header(self):
         self.write("parts/1.csv", "id,note\n1,a\n")
         path = self.write("parts/2.csv", "2,b\n3,c\n")
-        self.sql.run(f"CREATE TEMP TABLE t ({NOTES}) WITH (path = '{path.parent}'); FROM t")
-        self.assertIn("2.csv' is skipped as a header", self.warnings())
+        with self.assertRaisesRegex(pgwire.Error, "2.csv': its first line could be a header or a row"):
+            self.sql.run(f"CREATE TEMP TABLE t ({NOTES}) WITH (path = '{path.parent}'); FROM t")
 
     def test_dates_follow_the_order_of_datestyle(self):
         for order, text in itertools.product(["DMY", "YMD", "MDY"], ["02/03/04", "13.02.2024 10:00+01", "2/13/2024", "2024-02-03",
@@ -128,10 +127,10 @@ class SQLValues(harness.WithDirectory):
         response = serving.request(self.node.http, "POST", "/v1/sql", {"sql": "SELECT '=1+A1' AS a", "format": "csv"})
         self.assertIn(b"\"'=1+A1\"", response.body)
 
-    def test_both_languages_warn_of_html_that_is_read_as_csv(self):
+    def test_both_languages_refuse_html_as_csv(self):
         for text in ["<!DOCTYPE html>\n<p>a</p>\n", "\n  <HTML>\n<p>a</p>\n", "<?xml version='1.0'?>\n<Error/>\n"]:
-            self.sql.run(self.copy("line TEXT", text, "(HEADER false)", "page.csv"))
+            with self.assertRaisesRegex(pgwire.Error, "HTML or XML"):
+                self.sql.run(f"FROM '{self.write('page.csv', text)}'")
             done = self.run_program("""(define-mapreduce job :input (distributed-files "page.csv" :format 'csv) :output (stdout)
                                          :map (lambda (k v) (emit 1 1)) :reduce (lambda (k v) (emit k 1)))""")
-            self.assertIn("HTML page", self.warnings())
-            self.assertIn("HTML page", done.stderr)
+            self.assertIn("HTML or XML", done.stderr)

@@ -198,9 +198,9 @@ class InEveryMode:
             :on-error (dead-letter (distributed-path "{self.directory}/bad-moves")) (filter (lambda (r) true)))"""
         self.run_job(job, *IDLE)
         self.produce("moves", lines({"payee": "d", "payer": "c"}, "{"), "-p", "0", "-k", b"\xff")
-        self.produce("moves", lines({"note": "f", "payee": "e"}), "-p", "1")
+        self.produce("moves", lines({"payee": "e"}), "-p", "1")
         self.run_job(job, *IDLE)
-        self.assertEqual([line.rstrip(",") for line in self.written("moves")], [",e,f", "a,b", "c,d"])
+        self.assertEqual([line.rstrip(",") for line in self.written("moves")], [",e", "a,b", "c,d"])
         letters = map(json.loads, self.written("bad-moves"))
         self.assertCountEqual([letter.get("key") or letter["key-bytes"] for letter in letters], ["account-17", [255]])
 

@@ -69,11 +69,9 @@ WARNINGS = [
     *((["sql", f"CREATE TABLE t (a INT) WITH (connector = 'iceberg', table_name = './{number}', {option}); INSERT INTO t VALUES (1)"],
        "has no effect")
       for number, option in enumerate(["location = './other'", "token = 'x'", "'properties.write.format.default' = 'orc'"])),
-    (["sql", "COPY (SELECT 1 AS a) TO 'out.csv' (types {'a': 'TEXT'})"], "types have no effect"),
     *((["sql", f"FROM read_csv('in.csv', {name} => 0)"], f"{name} has no effect") for name in ["auto_detect", "new_line"]),
     *((["sql", "--mode", mode, f"CREATE TABLE t (a TEXT) WITH (path = '{mode}', dateformat = '%d'); INSERT INTO t FROM 'in.csv'"],
        "dateformat has no effect") for mode in ["batch", "stream"]),
-    (["sql", "CREATE TABLE t (a TEXT) WITH (path = 'in.csv', dead_letter_path = 'bad'); FROM t"], "dead_letter_path has no effect"),
 ]
 
 
@@ -158,17 +156,17 @@ class UnknownNames(harness.WithDirectory):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertIn(warning, done.stderr)
 
-    def test_an_encoded_debezium_value_warns_until_its_column_has_its_type(self):
-        field = {"field": "a", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
-        message = {"schema": {"fields": [{"field": "after", "fields": [field]}]}, "payload": {"op": "c", "after": {"a": "BNI="}}}
+    def test_a_text_column_receives_the_decoded_debezium_value(self):
+        fields = [{"field": "a", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}},
+                  {"field": "b", "type": "int32", "name": "io.debezium.time.Date"}, {"field": "c", "type": "string"}]
+        message = {"schema": {"fields": [{"field": "after", "fields": fields}]},
+                   "payload": {"op": "c", "after": {"a": "BNI=", "b": 19787, "c": "BNI="}}}
         path = self.write("changes.json", json.dumps(message) + "\n")
-        query = f"CREATE TABLE t (a %s) WITH (path = '{path}', format = 'debezium-json'); SELECT a::TEXT FROM t"
+        query = f"CREATE TABLE t (a TEXT, b TEXT, c TEXT) WITH (path = '{path}', format = 'debezium-json'); FROM t"
 
-        self.assertIn("undecoded form", self.weir("sql", "--mode", "stream", query % "TEXT").stderr)
+        done = self.weir("sql", "--mode", "stream", "--format", "csv", query)
 
-        done = self.weir("sql", "--mode", "stream", query % "DECIMAL(9, 2)")
-        self.assertIn("12.34", done.stdout)
-        self.assertNotIn("undecoded", done.stderr)
+        self.assertIn("12.34,2024-03-05,BNI=", done.stdout)
 
     def test_a_connection_reports_an_unknown_or_ineffective_name(self):
         sql = self.enterContext(pgwire.Connection(self.node.sql_port))

@@ -17,10 +17,10 @@ import Testing
         #expect(found == Self.rows)
     }
 
-    @Test func `a comma is preferred to other possible separators`() throws {
-        let found = try CSVProbe(dialect: CSVDialect(hasHeader: true)).readFile("a,b|c\n1,2|3\n")
+    @Test func `a column of numbers decides between two possible separators`() throws {
+        let found = try CSVProbe(dialect: CSVDialect(hasHeader: true)).readFile("a,b|c\n1,x|y\n")
 
-        #expect(found == [.map(["a": "1", "b|c": "2|3"])])
+        #expect(found == [.map(["a": "1", "b|c": "x|y"])])
     }
 
     @Test func `rows of varying length are still separated by commas`() throws {

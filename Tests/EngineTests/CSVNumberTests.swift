@@ -16,7 +16,6 @@ import Testing
         ("Preis,Menge\n\"1,234.50\",\"1,234\"\n0.25,7\n", ["1234.5", "1234"], ["0.25", "7"]),
         // The format that programs write.
         ("Preis,Menge\n1.234,1000\n0.5,7\n", ["1.234", "1000"], ["0.5", "7"]),
-        ("Preis;Menge\n1.234;1000\n5.678;7\n", ["1.234", "1000"], ["5.678", "7"]),
     ])
     func `the number format is inferred from the column, or from the other columns`(
         text: String,
@@ -28,6 +27,10 @@ import Testing
 
             #expect(found == [first, second].map { .map(["Preis": $0[0], "Menge": $0[1]]) })
         }
+    }
+
+    @Test func `a point that could separate thousands is refused`() {
+        #expect(throws: CSVError.self) { try Self.read("Preis;Menge\n1.234;1000\n5.678;7\n", .inferred) }
     }
 
     @Test func `an ambiguous number stays text if the table uses both decimal separators`() throws {

@@ -9,6 +9,7 @@ struct CraftedFile {
         var repetition = SchemaElement.Repetition.required
         var convertedType: Int?
         var precision: Int?
+        var scale: Int?
     }
 
     /// The elements from the top-level column down to the leaf.
@@ -59,6 +60,7 @@ struct CraftedFile {
                 fields.binary(4, Array(element.name.utf8))
                 if index < self.path.count { fields.int32(5, 1) }
                 if let type = element.convertedType { fields.int32(6, type) }
+                if let scale = element.scale { fields.int32(7, scale) }
                 if let precision = element.precision { fields.int32(8, precision) }
             }
         }

@@ -1,5 +1,6 @@
 import Columns
 import CoreTypes
+import TableKit
 import Testing
 
 @testable import Parquet
@@ -35,7 +36,8 @@ struct ReadingTests {
     }
 
     @Test func `logical types map to SQL types without a shift of time zone`() throws {
-        let table = try table(fixture("types"))
+        let declared = try table(fixture("types")).fields.map { Field($0.name, .double) }
+        let table = try MemoryFolder([fixture("types")]).table(rounding: AcceptedRounding(declared: declared))
         let expected: [(SQLType, Scalar, Scalar)] = [
             (.bigint, .int64(0), .int64(0xFFFF_FFFF)),
             (.decimal(precision: 20, scale: 0), .int128(1), .int128(Int128(UInt64.max))),
@@ -55,6 +57,22 @@ struct ReadingTests {
             #expect(table.fields[field].type == type)
             #expect(try table.values(field) == [first, second])
         }
+    }
+
+    @Test(arguments: [6, 10]) func `a value that its type would round is an error`(field: Int) throws {
+        let table = try table(fixture("types"))
+
+        #expect(throws: QueryError.self) { try table.values(field) }
+    }
+
+    @Test func `a decimal of more than 38 digits is exact`() throws {
+        let bytes = [Int128(15), -15].map { number in
+            (0..<16).reversed().map { UInt8(truncatingIfNeeded: (number * 10_000_000_000_000_000_000) >> (8 * $0)) }
+        }
+        var file = CraftedFile(type: .byteArray, rowCount: 2, body: CraftedFile.prefixed(bytes))
+        file.path = [.init(convertedType: 5, precision: 76, scale: 20)]
+
+        #expect(try table(file.bytes).texts() == ["1.500000000000000000", "-1.500000000000000000"])
     }
 
     @Test func `an INT96 timestamp is exact in the years 1 and 9999`() throws {

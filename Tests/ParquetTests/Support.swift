@@ -1,6 +1,7 @@
 import Columns
 import Foundation
 import Parquet
+import TableKit
 import Synchronization
 
 /// Files in memory, with counters of how they are used.
@@ -52,9 +53,9 @@ final class MemoryFolder: Sendable {
     var counters: State { self.state.withLock { $0 } }
     var opener: ByteRangeOpener { { File($0, in: self) } }
 
-    func table() throws(QueryError) -> ParquetTable {
+    func table(rounding: AcceptedRounding = AcceptedRounding()) throws(QueryError) -> ParquetTable {
         let paths = (0..<self.counters.files.count).map { "\($0).parquet" }
-        return try ParquetTable(files: paths, summary: "files", open: self.opener)
+        return try ParquetTable(files: paths, summary: "files", rounding: rounding, open: self.opener)
     }
 }
 

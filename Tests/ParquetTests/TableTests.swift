@@ -8,14 +8,16 @@ struct TableTests {
         try encode([(Field(name, type), values)], .init(rowGroupRowCount: 2))
     }
 
-    @Test func `columns are matched by name, and an absent column is NULL`() throws {
+    @Test func `columns are matched by name, and an absent column is NULL unless another has replaced it`() throws {
         let first = try encode([(Field("id", .integer), [.int64(1)]), (Field("old", .text), [.text("a")])])
         let second = try encode([(Field("new", .boolean), [.boolean(true)]), (Field("ID", .bigint), [.int64(2)])])
 
+        let shorter = try table(first, self.file(.integer, .int64(3), name: "id"))
         let table = try table(first, second)
 
         #expect(table.fields == [Field("id", .bigint, isNullable: false), Field("old", .text), Field("new", .boolean)])
-        #expect(try (0..<3).map { try table.texts($0) } == [["1", "2"], ["a", "NULL"], ["NULL", "true"]])
+        #expect(try (table.texts(0), shorter.texts(1)) == (["1", "2"], ["a", "NULL"]))
+        #expect(throws: QueryError.self) { try table.texts(1) }
     }
 
     @Test func `an exact name takes precedence over one in another case`() throws {

@@ -41,7 +41,8 @@ struct ReadingTests {
                 ("a,b\n1,x\n2\n", ["null_padding": "true"], "a BIGINT, b TEXT / 1|x / 2|~"),
                 ("a,b\n1,x\n3\n2,y\n\"4\"4,z\n", ["ignore_errors": "true"], plain),
                 ("a,b\n1,x\n2\n", [:], "!'t.csv', line 3: the record has 1 field, but the table has 2"),
-                ("a,b\n1,\"x\n2,y\n", [:], "!line 2: a quoted field is not closed"),
+                ("a,b\n1,\"x\ny\n", [:], "!line 2: a quoted field is not closed"),
+                ("a,b\n1,\"x\n2,y\n", [:], "!line 2: the lines of a quoted field look like separate records"),
                 ("", [:], "!it is empty"), ("a\n", ["heder": "true"], "!did you mean header?"),
                 ("a\n", ["sep": "||"], "!one ASCII character"),
             ]

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import FluentSyntax
 
 /// The suggestions for a field that a program or a table expects but that no record has.
 package enum MissingField {
@@ -16,6 +17,11 @@ package enum MissingField {
         EditDistance.nearest(to: name, among: candidates.filter { $0 != name }, limit: name.utf8.count / 3) {
             $0.lowercased().utf8.filter { $0 != UInt8(ascii: "_") && $0 != UInt8(ascii: "-") }
         }
+    }
+
+    /// Returns the candidate that is almost certainly another spelling of a name.
+    package static func respelling(of name: String, among candidates: [String]) -> String? {
+        name.respelling(among: candidates)
     }
 
     /// Lists the first fields of the records, and any others that resemble a missing one.

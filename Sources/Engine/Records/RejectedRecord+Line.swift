@@ -18,6 +18,13 @@ extension RejectedRecord {
         buffer.append("}\n")
     }
 
+    /// The line for a dead-letter sink.
+    package var line: [UInt8] {
+        var buffer = ByteBuffer()
+        self.append(to: &buffer)
+        return buffer.bytes.array
+    }
+
     private static func append(_ bytes: [UInt8], as names: (text: String, bytes: String), to buffer: inout ByteBuffer) {
         let text = String(validating: bytes, as: UTF8.self)
         buffer.append(",")

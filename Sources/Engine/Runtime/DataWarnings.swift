@@ -16,8 +16,6 @@ package final class DataWarnings: Hashable, Sendable {
 
     /// A kind of warning that many records can trigger, and that is therefore deduplicated without taking the lock.
     enum Frequent: UInt16 {
-        case swallowedLines = 16
-        case movedColumns = 32
         case unhandledTimer = 128
         case untimedTombstone = 512
     }

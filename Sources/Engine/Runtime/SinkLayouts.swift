@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The properties of a job's output that its first records determine, and on which all its subtasks must agree.
 ///
-/// A layout is a list that only grows, such as the columns of a CSV sink. The subtasks of one process share the lists.
+/// A layout is a list that is set once, such as the columns of a CSV sink. The subtasks of one process share the lists.
 /// A worker process reports each addition to the managing process, which detects conflicts and stores the lists in
 /// checkpoints.
 ///
@@ -18,7 +18,7 @@ package final class SinkLayouts: Sendable {
     /// The maximum length of a list, and of a name in bytes.
     ///
     /// Further or longer names are not added.
-    private static let limits = (count: 1_024, nameBytes: 1_024)
+    static let limits = (count: 1_024, nameBytes: 1_024)
     private static let mark = "(layout)"
     private static let columnsPrefix = "the CSV columns of "
 
@@ -27,9 +27,9 @@ package final class SinkLayouts: Sendable {
     /// The error message if two processes have chosen different layouts.
     package var conflict: String? { self.state.withLock { $0.conflict } }
 
-    /// Returns the columns of a CSV sink, after appending the fields that are new.
-    func columns(of sink: String, adding fields: [String]) -> [String] {
-        self.extend(Self.columnsPrefix + sink, by: fields, limit: Self.limits.count)
+    /// Returns the columns of a CSV sink, which are the given fields if it has none yet.
+    func columns(of sink: String, startingWith fields: [String]) -> [String] {
+        self.establish(Self.columnsPrefix + sink, as: fields, limit: Self.limits.count)
     }
 
     /// Records the type of the keys that a topic receives in a textual form, such as "numbers".
@@ -37,13 +37,14 @@ package final class SinkLayouts: Sendable {
     /// Returns an error message if keys of another type have had that form.
     package func claimKeys(of sink: String, like form: String, as type: String) -> String? {
         let subject = "the message keys of \(sink) that look like \(form)"
-        guard let known = self.extend(subject, by: [type], limit: 1).first, known != type else { return nil }
+        guard let known = self.establish(subject, as: [type], limit: 1).first, known != type else { return nil }
         return Self.conflict(in: subject, known, type)
     }
 
-    private func extend(_ subject: String, by names: [String], limit: Int) -> [String] {
+    private func establish(_ subject: String, as names: [String], limit: Int) -> [String] {
         self.state.withLock { state in
             var list = state.lists[subject] ?? []
+            guard list.isEmpty else { return list }
             for name in names
             where list.count < limit && name.utf8.count <= Self.limits.nameBytes && !list.contains(name) {
                 // Sending under the lock puts the report before the output of every subtask that uses the name.

@@ -124,7 +124,7 @@ extension StreamFormats {
         var added = partitioning.map { ["sql:folders": SettingValue.list($0.folderKeys.map { .string($0) })] } ?? [:]
         switch options.traits.resource {
         case .files where isTyped:
-            self.formats.warnOfOtherColumns(stored.map { fields[$0] }, in: reference, format: format)
+            try self.formats.checkColumns(stored.map { fields[$0] }, appendedTo: reference, format: format)
             encoding = .parts(try TypedParts(format: format, fields: stored.map { fields[$0] }, options: formatOptions))
         case .files: added["compression"] = formatOptions["compression"]?.value.setting(by: nil)
         case .entries: encoding = .mapEntries

@@ -159,6 +159,7 @@ package struct StreamFormats: Sendable {
             text.inferredNames = Set(fields.map(\.name).filter { !declared.contains($0.lowercased()) })
         }
         var layout = try self.layout(fields, format: format, text: text, options, summary: source.summary)
+        layout.inferredNames = text.inferredNames
         let key = streaming.changes == .upserts ? reference.primaryKey : []
         let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages || options.isOfOtherMessages)
         try layout.assign(primaryKey: key, metadata: metadata, options.messages)

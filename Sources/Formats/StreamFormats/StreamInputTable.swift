@@ -3,7 +3,7 @@ package import ConnectorKit
 package import SQLBinder
 package import StreamQuery
 internal import Synchronization
-internal import TableFormats
+package import TableFormats
 package import TableKit
 
 /// A table that a streaming query reads.
@@ -119,7 +119,12 @@ package final class StreamInputTable: StreamTable, VersionedTable {
     ) throws(ConnectorError) -> any Source {
         if let ownSource { return ownSource }
         if self.followsBatches {
-            let columns = FollowedColumns(self.fields, read: fields, readsFolders: call.boolean("folders") == true)
+            let columns = FollowedColumns(
+                self.fields,
+                read: fields,
+                readsFolders: call.boolean("folders") == true,
+                unitesByName: call.boolean("union-by-name") == true
+            )
             return try connectors.makeSource(
                 call.setting(FileDecoding.columnsOption, to: .list([.string(columns.text)]))
             )
@@ -195,6 +200,12 @@ package final class StreamInputTable: StreamTable, VersionedTable {
 
 extension StreamInputTable: InferredTable {
     package var inference: InferenceNotes { (self.stored as? any InferredTable)?.inference ?? InferenceNotes() }
+}
+
+extension StreamInputTable: RejectingTable {
+    package func makeRejectionReader() throws(QueryError) -> (any RejectionReader)? {
+        try (self.batchTable() as? any RejectingTable)?.makeRejectionReader()
+    }
 }
 
 extension StreamInputTable {

@@ -137,9 +137,7 @@ package struct ConnectorCatalog: ListingResolver {
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.sinkFactories(of: call) {
             if let sink = try TypedRecords.streamSink(call, of: factory) {
-                let log: @Sendable (String) -> Void = { ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8)) }
-                let warn = ConnectorCaller.current?.warn ?? log
-                FormatCatalog(connectors: self, warn: warn).warnOfOtherColumns(appendedBy: call)
+                try FormatCatalog(connectors: self).checkColumns(appendedBy: call)
                 return try MessageRecords(call, self).adapted(stream: sink)
             }
         }

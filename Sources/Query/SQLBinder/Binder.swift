@@ -93,8 +93,8 @@ final class Binder {
         if case .table(let table, _) = $0 { table.external?.hasFlinkOptions == true } else { false }
     }
 
-    /// The tables with JSON columns whose type has been inferred.
-    var inferredJSON: Set<ObjectIdentifier> = []
+    /// The lower-case names of the JSON columns whose type has been inferred, by table.
+    var inferredJSON: [ObjectIdentifier: Set<String>] = [:]
 
     /// The current depth of recursion.
     var depth = 0

@@ -64,6 +64,9 @@ package struct TableReference: Hashable, Sendable {
     /// Whether the statement leaves the columns to the connector or its format.
     package var hasInferredFields = false
 
+    /// Whether ``fields`` were inferred when the table was stored, so that the user has not chosen their types.
+    package var hasStoredFields: Bool = false
+
     /// Whether the files are the input of `COPY … FROM` in the PostgreSQL dialect.
     package var isPostgresCopy = false
 

@@ -91,6 +91,7 @@ public struct FilesConnector: ConnectorFactory {
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean), OptionDeclaration("rotates", follow),
                 OptionDeclaration("per-node", .boolean), OptionDeclaration("allow-partial", .boolean),
+                OptionDeclaration("union-by-name", .boolean),
                 OptionDeclaration("delimiter", .text("a string such as \"\\n\\n\"")),
             ]
         )

@@ -333,6 +333,7 @@ extension ValueWalkError {
         case .notStorable(let tag): .typeMismatch(operation: operation, expected: expected, found: tag.typeName)
         case .tooDeep: .invalidArgument(operation: operation, reason: "the value is nested too deeply")
         case .invalidText: .invalidArgument(operation: operation, reason: Self.textAdvice)
+        case .newColumn: .invalidArgument(operation: operation, reason: Self.columnAdvice)
         case .outOfSteps, .tooLarge, .headerMismatch:
             .invalidArgument(operation: operation, reason: "the value is too large")
         }

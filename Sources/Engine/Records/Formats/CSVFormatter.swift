@@ -29,12 +29,9 @@ struct CSVFormatter {
     /// thrown.
     private(set) var mismatch = ""
 
-    private let warnings: DataWarnings?
-
     init(_ dialect: CSVDialect, warnings: DataWarnings? = nil, sink: String = "") {
         self.layouts = warnings?.layouts ?? SinkLayouts()
         self.sink = sink
-        self.warnings = warnings
         self.dialect = dialect
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
     }
@@ -122,26 +119,23 @@ struct CSVFormatter {
 
     /// Appends each field of a map in its column, and leaves the other columns empty.
     ///
-    /// A field for which the layout has no capacity follows the last column.
+    /// The first map of the sink determines the columns. A field for which the layout has no capacity follows the last
+    /// column.
     private mutating func appendReordered(_ map: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         var indexes = try self.fieldIndexes(of: map)
         if indexes.count > self.columns.count {
-            let known = self.layouts.columns(of: self.sink, adding: []).count
-            self.columns = self.layouts.columns(of: self.sink, adding: try Self.keys(of: map)).map { Array($0.utf8) }
+            let keys: [String] = try Self.keys(of: map)
+            let known: [String] = self.layouts.columns(of: self.sink, startingWith: keys)
+            guard
+                known.count >= SinkLayouts.limits.count
+                    || keys.allSatisfy({ known.contains($0) || $0.utf8.count > SinkLayouts.limits.nameBytes })
+            else { throw .newColumn }
+            self.columns = known.map { Array($0.utf8) }
             indexes = try self.fieldIndexes(of: map)
-            if known > 0, indexes.count > known { self.warnOfOtherFields() }
         }
-        if indexes.count != map.count { self.warnOfOtherFields() }
         for (column, index) in indexes.enumerated() {
             if column > 0 { buffer.append(self.separator) }
             if let index { try self.appendField(map.pairs[2 * index + 1], to: &buffer) }
-        }
-    }
-
-    private func warnOfOtherFields() {
-        self.warnings?.report(.movedColumns) {
-            "the records of the CSV output do not all have the same fields, so its lines may differ in their number of "
-                + "columns; map each record to a list, such as [(get record :id) (get record :name)]"
         }
     }
 

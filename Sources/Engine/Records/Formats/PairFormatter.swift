@@ -33,10 +33,9 @@ package struct PairFormatter: ~Copyable {
     ///
     /// `what` describes the value that was being appended.
     func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
-        if error == .invalidText {
-            return .connector(
-                ConnectorError(.user, retry: .never, "cannot write \(what): \(ValueWalkError.textAdvice)")
-            )
+        if error == .invalidText || error == .newColumn {
+            let advice: String = error == .newColumn ? ValueWalkError.columnAdvice : ValueWalkError.textAdvice
+            return .connector(ConnectorError(.user, retry: .never, "cannot write \(what): \(advice)"))
         }
         guard error == .headerMismatch else { return .corrupt("cannot format \(what): \(error)") }
         let message =

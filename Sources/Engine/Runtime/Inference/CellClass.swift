@@ -29,6 +29,10 @@ package struct CellClass: Hashable, Sendable {
         case ambiguousPaddedPoint
         /// A number such as `1,234`, in which the comma could be a decimal or a thousands separator.
         case ambiguousComma
+        /// A ``commaFraction`` such as `2,5`, which could also be a list of two numbers.
+        case commaPair
+        /// An ``ambiguousComma`` such as `101,205`, which could also be a list of two numbers of the same length.
+        case commaTriples
     }
 
     /// The kind of information that would be lost if the cell were read as a number.
@@ -56,7 +60,8 @@ package struct CellClass: Hashable, Sendable {
             self.init(text.booleanWord == nil ? .text : .boolean)
             return
         }
-        let form = Self.simpleForm(of: text, from: start) ?? Self.markedForm(of: text)
+        let form =
+            Self.simpleForm(of: text, from: start) ?? Self.listForm(of: text, from: start, Self.markedForm(of: text))
         self.init(form, form == .text ? .nothing : Self.loss(of: text, form))
     }
 
@@ -66,6 +71,8 @@ package struct CellClass: Hashable, Sendable {
     /// Returns the type of the cell under the given number format, ignoring any loss of information.
     func type(in style: CSVNumberStyle) -> CSVCellType {
         switch (self.form, style) {
+        case (.commaTriples, .point): .integer
+        case (.commaPair, .comma), (.commaTriples, .comma): .float
         case (.boolean, _): .boolean
         case (.integer, _), (.largeInteger, _), (.pointInteger, .point), (.commaInteger, .comma): .integer
         case (.spacedInteger, .point), (.spacedInteger, .comma), (.spacedInteger, .unclear): .integer
@@ -81,7 +88,7 @@ package struct CellClass: Hashable, Sendable {
     var requiredStyle: CSVNumberStyle? {
         switch self.form {
         case .pointFraction, .pointInteger: .point
-        case .commaFraction, .commaInteger: .comma
+        case .commaFraction, .commaPair, .commaInteger: .comma
         default: nil
         }
     }
@@ -108,6 +115,17 @@ package struct CellClass: Hashable, Sendable {
             return .pointFraction
         }
         return text[text.count - 1] == UInt8(ascii: "0") ? .ambiguousPaddedPoint : .ambiguousPoint
+    }
+
+    /// Refines the form of a number that consists of two integers around a comma.
+    private static func listForm(of text: Bytes, from start: Int, _ form: Form) -> Form {
+        guard form == .commaFraction || form == .ambiguousComma else { return form }
+        let comma: Int = Self.endOfDigits(in: text, from: start)
+        guard comma > start, comma + 1 < text.count, text[comma] == UInt8(ascii: ","),
+            Self.endOfDigits(in: text, from: comma + 1) == text.count,
+            !text.slice(comma + 1, text.count).hasCodePrefix
+        else { return form }
+        return form == .commaFraction ? .commaPair : comma == 3 && start == 0 ? .commaTriples : form
     }
 
     private static func endOfDigits(in text: Bytes, from start: Int) -> Int {
@@ -156,7 +174,7 @@ package struct CellClass: Hashable, Sendable {
     }
 
     private static func fitsFloat(_ text: Bytes, _ form: Form) -> Bool {
-        let separator = UInt8(ascii: form == .commaFraction || form == .commaInteger ? "," : ".")
+        let separator = UInt8(ascii: CellClass(form).requiredStyle == .comma ? "," : ".")
         var (digitCount, significantCount, wholeCount) = (0, 0, 0)
         var isFraction = false
         for index in 0..<text.count {

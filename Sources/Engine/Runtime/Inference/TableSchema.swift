@@ -11,12 +11,14 @@ package final class TableSchema: Sendable {
         /// The number format for each field separator.
         var styles: [UInt8: CSVNumberStyle] = [:]
 
-        /// A cell such as `1.250` that was interpreted as a decimal fraction, although its point could be a thousands
-        /// separator.
+        /// A cell such as `1.250` whose point could be a decimal or a thousands separator.
         package var assumedFraction: CellExample?
 
         /// The reason why the column is read as text even though it was probably meant to hold numbers.
         package var doubt: Doubt?
+
+        /// Whether the column is text because cells such as `"2,5"` could be lists.
+        var hasLists: Bool = false
     }
 
     package enum Doubt: Hashable, Sendable {
@@ -52,6 +54,9 @@ package final class TableSchema: Sendable {
         // In a comma-separated file, "1,2" is as likely to be a list as a number, so it implies nothing about the
         // number format of other columns.
         tableStyles[CSVDialect.standardSeparator]?.remove(.comma)
+        let hasDecimalCommas: Bool =
+            tableStyles[CSVDialect.standardSeparator]?.isEmpty == true
+            && sorted.contains { $0.key.separator == CSVDialect.standardSeparator && $0.value.provesDecimalComma }
         var columns: [String: Column] = [:]
         var readings: [String: [Reading]] = [:]
         for (key, column) in sorted {
@@ -59,8 +64,12 @@ package final class TableSchema: Sendable {
                 decimal.map { CSVNumberStyle(decimal: $0) }
                 ?? Self.style(own: column.requiredStyles, table: tableStyles[key.separator] ?? [])
             columns[key.name, default: Column()].styles[key.separator] = style
+            let hasLists: Bool =
+                decimal == nil && key.separator == CSVDialect.standardSeparator
+                && column.mayHaveLists(amongDecimalCommas: hasDecimalCommas)
+            if hasLists { columns[key.name]?.hasLists = true }
             readings[key.name, default: []] += column.entries.map {
-                Reading(entry: $0, type: $0.cellClass.type(in: style))
+                Reading(entry: $0, type: $0.cellClass.type(in: hasLists ? .plain : style))
             }
             if style == .plain, let cell = column.assumedFraction(separator: key.separator) {
                 columns[key.name]?.assumedFraction = cell
@@ -128,6 +137,21 @@ package final class TableSchema: Sendable {
 
 extension ColumnEvidence {
     fileprivate var requiredStyles: Set<CSVNumberStyle> { Set(self.entries.compactMap(\.cellClass.requiredStyle)) }
+
+    /// Whether a cell such as `0,05` or `1.234,5` cannot be a list.
+    fileprivate var provesDecimalComma: Bool {
+        let forms: [CellClass.Form] = self.entries.map(\.cellClass.form)
+        return forms.contains(.commaFraction) && !forms.contains(.text)
+    }
+
+    /// Returns whether cells with a comma could be lists, because no other cell shows that it belongs to a number.
+    fileprivate func mayHaveLists(amongDecimalCommas: Bool) -> Bool {
+        let forms = Set<CellClass.Form>(self.entries.map(\.cellClass.form))
+        guard forms.isDisjoint(with: [.commaFraction, .commaInteger]) else { return false }
+        if forms.contains(.commaPair) { return !amongDecimalCommas }
+        return forms.contains(.commaTriples)
+            && forms.isDisjoint(with: [.ambiguousComma, .pointFraction, .pointInteger])
+    }
 
     /// Returns the first cell whose point might be a thousands separator.
     ///

@@ -139,7 +139,7 @@ package struct Workspace: ~Copyable {
     func failure(_ error: ValueWalkError, _ builtin: Builtin) -> Code {
         switch error {
         case .outOfSteps: self.stepLimit
-        case .tooLarge, .headerMismatch: self.memoryLimit
+        case .tooLarge, .headerMismatch, .newColumn: self.memoryLimit
         case .invalidText: .invalidArgument(operation: builtin.name, reason: ValueWalkError.textAdvice)
         case .tooDeep:
             .invalidArgument(

@@ -32,8 +32,14 @@ package enum ValueWalkError: Error, Hashable, Sendable {
     case notStorable(Value.Tag)
     /// The fields of a CSV record do not match the header.
     case headerMismatch
+    /// A map has a field that the first map of a CSV sink without a header lacked.
+    case newColumn
     /// A string is not UTF-8, which the output requires.
     case invalidText
+
+    static let columnAdvice: String =
+        "the record has a field that the first record of the CSV output lacked, so its line would have another number "
+        + "of columns; map each record to a list, such as [(get record :id) (get record :name nil)]"
 
     package static let textAdvice =
         "a string is not valid UTF-8, which JSON requires; give its source an encoding, such as :encoding "

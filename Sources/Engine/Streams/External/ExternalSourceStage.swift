@@ -18,6 +18,8 @@ package protocol ExternalSource: AnyObject {
     ///
     /// For files, the time also covers the earlier splits.
     func setLatestTimes(_ latest: @escaping (_ split: Int) -> Int64)
+    /// Makes the source fail if its first records show a mistake while `isBeforeOutput` returns true.
+    func judgeFirstRecords(while isBeforeOutput: @escaping () -> Bool)
     /// Signals that a split has no more blocks.
     ///
     /// Subsequent calls to ``next()`` return the split's remaining records.
@@ -40,6 +42,7 @@ package protocol ExternalSource: AnyObject {
 
 extension ExternalSource {
     package func setLatestTimes(_ latest: @escaping (_ split: Int) -> Int64) {}
+    package func judgeFirstRecords(while isBeforeOutput: @escaping () -> Bool) {}
 }
 
 /// The result of one decoding step of an ``ExternalSource``.

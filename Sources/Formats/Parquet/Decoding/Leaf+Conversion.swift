@@ -53,7 +53,9 @@ extension Leaf {
                 guard Self.allLie(values, count, from: .min / 1000, through: .max / 1000) else { throw self.outOfRange }
                 for index in 0..<count { values[index] &*= 1000 }
             } else if unit == .nanoseconds {
-                if (0..<count).contains(where: { values[$0] % 1000 != 0 }) { self.reportRounding?() }
+                if !self.mayRound, (0..<count).contains(where: { values[$0] % 1000 != 0 }) {
+                    throw Self.lostNanoseconds
+                }
                 for index in 0..<count { values[index] = Self.microseconds(roundingDown: values[index]) }
             }
             guard self.type != .time || Self.allLie(values, count, from: 0, through: Interval.dayMicroseconds) else {
@@ -74,7 +76,21 @@ extension Leaf {
         nanoseconds / 1000 &- (nanoseconds % 1000 < 0 ? 1 : 0)
     }
 
-    private var tooManyDigits: QueryError { .invalidValue("a value has more digits than its type \(self.type) allows") }
+    private static var lostNanoseconds: QueryError {
+        let help: String =
+            "to round it down, declare the column's type, as in types => {'name': 'TIMESTAMP'}, or set :times in FluentAI"
+        return QueryError("parquet-value", "a value has nanoseconds, but times have only microseconds", help: help)
+    }
+
+    static let roundingHelp: String =
+        "to round it, declare the column, as in types => {'name': 'DOUBLE'}, or set :decimals 'rounded in FluentAI"
+
+    private var tooManyDigits: QueryError {
+        let problem: String = "a value has more digits than its type \(self.type) allows"
+        return self.isWideDecimal
+            ? QueryError("parquet-value", problem, help: Self.roundingHelp) : .invalidValue(problem)
+    }
+
     private var outOfRange: QueryError { .invalidValue("a value is out of range for the type \(self.type)") }
 
     /// Ten to the power of a decimal's scale.
@@ -99,8 +115,17 @@ extension Leaf {
             for index in 0..<count where !views.bytes(at: index).isValidUTF8 {
                 throw .invalidValue("a string is not valid UTF-8")
             }
+        case .decimal(let precision, let scale) where scale > self.type.scale && self.type != .double:
+            let limit: UInt128 = Self.powersOfTen[min(precision, SQLType.precisionLimit)].magnitude
+            for index in 0..<count {
+                guard let value = Self.integer(views.bytes(at: index), droppingZeros: scale - self.type.scale),
+                    value.magnitude < limit
+                else { throw self.tooManyDigits }
+                column.int128s[offset &+ index] = value
+            }
         case .decimal(let precision, _):
-            try self.convertDecimals(views, count: count, precision: precision, into: column, at: offset)
+            let digits: Int = min(precision, SQLType.precisionLimit)
+            try self.convertDecimals(views, count: count, precision: digits, into: column, at: offset)
         case .uuid: Self.convertUUIDs(views, count: count, into: &column, at: offset)
         case .float16:
             for index in 0..<count {
@@ -118,8 +143,9 @@ extension Leaf {
             }
         default:
             guard self.physicalType == .int96 else { return }
-            if (0..<count).contains(where: { views.bytes(at: $0).load(Int64.self, at: 0) % 1000 != 0 }) {
-                self.reportRounding?()
+            if !self.mayRound, (0..<count).contains(where: { views.bytes(at: $0).load(Int64.self, at: 0) % 1000 != 0 })
+            {
+                throw Self.lostNanoseconds
             }
             for index in 0..<count {
                 // Undo the wraparound that Spark's day calculation produces for extreme years.
@@ -172,6 +198,31 @@ extension Leaf {
         let high = Int64(bitPattern: bytes.word(at: excess).byteSwapped) &>> Int64(128 &- 8 &* (bytes.count &- excess))
         for offset in 0..<excess where bytes[offset] != (high < 0 ? 0xFF : 0) { return nil }
         return Int128(high) << 64 | Int128(bytes.word(at: bytes.count &- 8).byteSwapped)
+    }
+
+    /// Divides an integer by a power of ten, or returns nil if that leaves a remainder or exceeds 128 bits.
+    private static func integer(_ bytes: Bytes, droppingZeros zeros: Int) -> Int128? {
+        let isNegative: Bool = bytes.count > 0 && bytes[0] >= 0x80
+        return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: bytes.count) { digits in
+            // The complement of a negative number is its magnitude minus one, whose remainders are the largest ones.
+            for index in 0..<bytes.count { unsafe digits[index] = isNegative ? ~bytes[index] : bytes[index] }
+            for done in stride(from: 0, to: zeros, by: 15) {
+                let divisor = UInt64(Self.powersOfTen[min(zeros - done, 15)])
+                var rest: UInt64 = 0
+                for index in 0..<bytes.count {
+                    let part: UInt64 = unsafe rest << 8 | UInt64(digits[index])
+                    unsafe digits[index] = UInt8(part / divisor)
+                    rest = part % divisor
+                }
+                guard rest == (isNegative ? divisor - 1 : 0) else { return nil }
+            }
+            var value: Int128 = 0
+            for index in 0..<bytes.count {
+                guard value >> 119 == 0 else { return nil }
+                value = unsafe value << 8 | Int128(digits[index])
+            }
+            return isNegative ? ~value : value
+        }
     }
 
     private static func double(integer bytes: Bytes) -> Double {

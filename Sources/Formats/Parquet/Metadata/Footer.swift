@@ -1,6 +1,7 @@
 internal import Columns
 private import Compression
 internal import ConnectorKit
+internal import TableKit
 
 /// The bytes of a file's footer, before they are parsed.
 struct FooterBytes {
@@ -56,7 +57,12 @@ final class Footer: Sendable {
     let arrowSchema: ArrowSchema?
 
     /// Parses a footer, or throws an error that names the file.
-    init(_ source: FooterBytes, fileName: String, layout: [IdentifiedField]? = nil) throws(QueryError) {
+    init(
+        _ source: FooterBytes,
+        fileName: String,
+        layout: [IdentifiedField]? = nil,
+        rounding: AcceptedRounding = AcceptedRounding()
+    ) throws(QueryError) {
         var reader = ThriftReader(source.buffer.bytes)
         var (elements, groups, orders): ([SchemaElement], [RowGroup], [Int]) = ([], [], [])
         var (field, createdBy, rowCount): (Int?, String, Int) = (nil, "", 0)
@@ -81,7 +87,7 @@ final class Footer: Sendable {
         if rowCount > firstRow { reader.fail("its row groups contain fewer rows than the total that it states") }
         do throws(QueryError) {
             if let failure = reader.failure { throw .damaged("the footer is invalid because \(failure)") }
-            self.schema = try Schema(elements, metadata: metadata).conformed(to: layout)
+            self.schema = try Schema(elements, metadata: metadata).accepting(rounding).conformed(to: layout)
         } catch {
             throw error.located(file: fileName)
         }

@@ -27,8 +27,11 @@ struct Leaf {
     /// The calendar of the stored dates or timestamps, or nil if they need no conversion.
     var calendar: LegacyCalendar?
 
-    /// The function that is called if decoded values lose their nanoseconds.
-    var reportRounding: (@Sendable () -> Void)?
+    /// Whether the program accepts that values lose their nanoseconds, or digits that their type cannot hold.
+    private(set) var mayRound: Bool = false
+
+    /// The largest scale with which a decimal of more than 38 digits is read.
+    private static let wideScaleLimit: Int = 18
 
     init(_ element: SchemaElement, _ physical: PhysicalType, definition: Int, repetition: Int) throws(QueryError) {
         self.physicalType = physical
@@ -59,6 +62,15 @@ struct Leaf {
         let annotated = Self.type(of: element.annotation, physical, width: self.width)
         self.annotation = annotated == nil ? .none : element.annotation
         self.type = annotated ?? Self.type(of: physical)
+    }
+
+    mutating func acceptRounding() {
+        self.mayRound = true
+        if self.isWideDecimal { self.type = .double }
+    }
+
+    var isWideDecimal: Bool {
+        if case .decimal(let precision, _) = self.annotation { precision > SQLType.precisionLimit } else { false }
     }
 
     /// Whether the stored bytes are used as the decoded values without conversion.
@@ -107,7 +119,9 @@ struct Leaf {
         case (.time(let unit), _) where physical == (unit == .milliseconds ? .int32 : .int64): return .time
         case (.timestamp(_, let isUTC), .int64): return isUTC ? .timestamptz : .timestamp
         case (.decimal(let precision, let scale), _) where isBinary || physical == .int32 || physical == .int64:
-            return precision > SQLType.precisionLimit ? .double : .decimal(precision: precision, scale: scale)
+            guard precision > SQLType.precisionLimit else { return .decimal(precision: precision, scale: scale) }
+            return isBinary
+                ? .decimal(precision: SQLType.precisionLimit, scale: min(scale, Self.wideScaleLimit)) : .double
         default: return nil
         }
     }

@@ -1,4 +1,5 @@
 internal import Columns
+internal import TableKit
 
 /// A node of a Parquet schema, which describes a value that is assembled from one or more leaf columns.
 struct SchemaNode: Sendable {
@@ -74,6 +75,16 @@ struct Schema: Sendable {
             lastSuffix[column.name] = suffix ?? 0
             self.names.append(name)
         }
+    }
+
+    func accepting(_ rounding: AcceptedRounding) -> Schema {
+        var schema: Schema = self
+        for (column, name) in zip(self.columns, self.names) {
+            for leaf in column.leaves where rounding.includes(name, isTime: self.leaves[leaf].hasNanoseconds) {
+                schema.leaves[leaf].acceptRounding()
+            }
+        }
+        return schema
     }
 
     /// Returns the schema with only the given columns, under their current names.

@@ -118,6 +118,6 @@ final class EntryReader {
             column.nulls = valueCount < kept.count ? nulls : nil
             withExtendedLifetime((kept, nulls)) {}
         }
-        return try Widening.convert(leaf.validated(column), from: leaf.type, to: type)
+        return try Widening.convert(leaf.validated(column), of: leaf, to: type)
     }
 }

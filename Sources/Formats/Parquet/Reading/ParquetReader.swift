@@ -125,7 +125,7 @@ final class ParquetReader: TableReader {
             let column = try reader.read(rows: self.rows, selection)
             let type = self.field(at: position).type
             if type == .text, reader.leaf.type != .json { return Widening.text(column, of: reader.leaf) }
-            var result = try Widening.convert(reader.leaf.validated(column), from: reader.leaf.type, to: type)
+            var result = try Widening.convert(reader.leaf.validated(column), of: reader.leaf, to: type)
             result.codes = column.codes
             return result
         case .nested(let reader): return try reader.read(rows: self.rows, selection)

@@ -48,9 +48,6 @@ struct FileScan {
         self.leaves = outer.flatMap(\.leaves) + (self.list?.leaves ?? [])
     }
 
-    /// The requested leaf columns that store nanoseconds.
-    var nanosecondLeaves: [Int] { self.leaves.filter { self.footer.schema.leaves[$0].hasNanoseconds } }
-
     /// Returns the compressed size of the requested columns, plus a small amount per row so that the weight is never 0.
     func weight(ofRowGroup index: Int) -> Int64 {
         let group = self.footer.rowGroups[index]

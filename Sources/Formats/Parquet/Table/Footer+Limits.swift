@@ -83,7 +83,7 @@ extension Footer {
             }
             // Rebasing does not preserve the order, because a Julian leap day can become the first of March.
             if let calendar = leaf.calendar, column.int64s[0] < calendar.firstUnchanged { return nil }
-            return try Widening.convert(column, from: leaf.type, to: type)[0]
+            return try Widening.convert(column, of: leaf, to: type)[0]
         } catch {
             return nil
         }

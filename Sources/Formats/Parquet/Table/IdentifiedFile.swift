@@ -1,5 +1,6 @@
 package import Columns
 internal import ConnectorKit
+internal import TableKit
 
 /// A file whose columns are matched by field ID when its footer is parsed.
 final class IdentifiedFile: ByteRangeFile {
@@ -25,6 +26,7 @@ extension ParquetTable {
             summary: "",
             fields: layout.map(\.scannedField),
             statistics: TableStatistics(rowCount: 0),
+            rounding: .times,
             open: { path throws(QueryError) in IdentifiedFile(try open(path), layout: layout) }
         )
     }

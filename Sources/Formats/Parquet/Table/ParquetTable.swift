@@ -1,6 +1,7 @@
 package import Columns
 internal import ConnectorKit
 private import Synchronization
+package import TableKit
 
 /// A table that consists of Parquet files, whose columns are matched by name.
 ///
@@ -17,9 +18,6 @@ package final class ParquetTable: MemberTable {
     /// The number of rows up to which consecutive row groups are combined into one split.
     private static let splitRowCount = 65_536
     private static let splitBytes: Int64 = 4 << 20
-
-    /// The number of files in which planning looks for nanoseconds.
-    private static let sampledFileLimit = 4
 
     package let summary: String
     package let fields: [Field]
@@ -38,6 +36,10 @@ package final class ParquetTable: MemberTable {
     let readsConflictsAsText: Bool
     private let conflicts: [QueryError?]
     private let warn: Warn
+    private let rounding: AcceptedRounding
+
+    /// The columns of the examined files, unless they are united by name.
+    private let columnSets: ColumnSets
     private let versions: [String: ParquetFileVersion]
     let opener: ByteRangeOpener
     private let cache: Mutex<FooterCache>
@@ -79,6 +81,7 @@ package final class ParquetTable: MemberTable {
         readsNestedAsJSON: Bool = false,
         readsConflictsAsText: Bool = false,
         isSampled: Bool = false,
+        rounding: AcceptedRounding = AcceptedRounding(),
         open: @escaping ByteRangeOpener,
         warn: @escaping Warn = { _, _ in }
     ) throws(QueryError) {
@@ -92,7 +95,7 @@ package final class ParquetTable: MemberTable {
             try Self.visit(examined.map { paths[$0] }, open: open) { position, _ throws(QueryError) in
                 let (index, path) = (examined[position], paths[examined[position]])
                 let file = try open(path)
-                let footer = try Self.footer(of: file, files[index], cached: cache[path])
+                let footer = try Self.footer(of: file, files[index], cached: cache[path], rounding)
                 table.add(footer, of: file)
                 cache.insert(footer, for: path)
                 files[index] = ParquetFileVersion(path: path, size: file.size, footerChecksum: footer.source.checksum)
@@ -121,6 +124,8 @@ package final class ParquetTable: MemberTable {
             warn,
             conflicts: table.conflicts,
             readsConflictsAsText: readsConflictsAsText,
+            rounding: rounding,
+            columnSets: readsConflictsAsText ? ColumnSets() : table.columnSets,
             sample: sample
         )
     }
@@ -134,6 +139,7 @@ package final class ParquetTable: MemberTable {
         fields: [Field],
         statistics: TableStatistics,
         readsConflictsAsText: Bool = false,
+        rounding: AcceptedRounding = AcceptedRounding(),
         open: @escaping ByteRangeOpener,
         warn: @escaping Warn = { _, _ in }
     ) {
@@ -146,7 +152,8 @@ package final class ParquetTable: MemberTable {
             FooterCache(),
             warn,
             conflicts: fields.map { _ in nil },
-            readsConflictsAsText: readsConflictsAsText
+            readsConflictsAsText: readsConflictsAsText,
+            rounding: rounding
         )
     }
 
@@ -160,6 +167,8 @@ package final class ParquetTable: MemberTable {
         _ warn: @escaping Warn,
         conflicts: [QueryError?],
         readsConflictsAsText: Bool,
+        rounding: AcceptedRounding,
+        columnSets: ColumnSets = ColumnSets(),
         sample: SampledSchema? = nil,
         members: MemberScan = MemberScan()
     ) {
@@ -172,7 +181,7 @@ package final class ParquetTable: MemberTable {
         self.members = members
         self.conflicts = conflicts
         self.readsConflictsAsText = readsConflictsAsText
-        self.sample = sample
+        (self.rounding, self.columnSets, self.sample) = (rounding, columnSets, sample)
         self.warn = warn
         self.statistics = statistics
         self.opener = open
@@ -200,6 +209,8 @@ package final class ParquetTable: MemberTable {
             self.warn,
             conflicts: self.conflicts,
             readsConflictsAsText: self.readsConflictsAsText,
+            rounding: self.rounding,
+            columnSets: self.columnSets,
             sample: self.sample,
             members: scan
         )
@@ -232,13 +243,7 @@ package final class ParquetTable: MemberTable {
     ) throws(QueryError) -> ChunkReader {
         let (file, footer) = opened
         let chunk = footer.rowGroups[rowGroup].chunks[index]
-        var leaf = footer.schema.leaves[index]
-        if leaf.hasNanoseconds, let name = footer.schema.columns.first(where: { $0.leaves.contains(index) })?.name {
-            let text =
-                "the column '\(name)' of '\(file.name)' has nanoseconds, which are dropped because times are stored in "
-                + "microseconds; to keep them, write the column as an integer or as text"
-            leaf.reportRounding = { [warn = self.warn] in warn(text, name) }
-        }
+        let leaf = footer.schema.leaves[index]
         let end = PageStream.range(of: chunk, dataEnd: footer.dataEnd).upperBound
         let view = file.remote.map {
             ConnectorFile(name: file.name, file: $0.sequential(upTo: end, readerCount: readerCount))
@@ -247,33 +252,22 @@ package final class ParquetTable: MemberTable {
         return ChunkReader(leaf, pages: pages, entryCount: chunk.entryCount, workspace: workspace, buffers: buffers)
     }
 
-    /// Decodes the first nanosecond values of a file, because the warnings of worker processes do not reach the user.
-    ///
-    /// Errors are left for the scan to report.
-    private func sampleNanoseconds(of path: String, _ scan: FileScan) {
-        guard !scan.footer.rowGroups.isEmpty, let opened = try? self.open(path) else { return }
-        for leaf in scan.nanosecondLeaves {
-            guard let chunk = try? self.reader(ofLeaf: leaf, rowGroup: 0, in: opened, Workspace()) else { continue }
-            _ = try? LeafCursor(chunk, limit: ColumnBatch.rowLimit)
-        }
-    }
-
     package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         var splits: [TableSplit] = []
-        var sampleCount = 0
+        let parts: [MemberScan.Part?] = (request.columns + request.bounds.map(\.field)).map(self.part)
+        let used: [String] = (parts + [self.members.unnested]).compactMap {
+            $0.map { self.storedFields[$0.field].name }
+        }
         var sample = self.sample
         let paths = self.files.map(\.path).filter { request.resources?.contains($0) ?? true }
         try Self.visit(paths, open: self.opener, isCached: self.hasFooter) { position, version throws(QueryError) in
             let path = paths[position]
-            try sample?.check(self.open(path), of: self, request, warn: self.warn)
+            try sample?.check(self.open(path), of: self, request)
             let footer =
                 if let footer = self.cache.withLock({ $0[path] }) { footer } else { try self.open(path).footer }
+            try self.columnSets.check(footer.schema.names, of: path, used: used)
             let scan = try FileScan(footer, named: path, of: self, request)
             for time in scan.integerTimes { self.warn(time.sqlWarning(file: path), time.column) }
-            if sampleCount < Self.sampledFileLimit, !scan.nanosecondLeaves.isEmpty {
-                sampleCount += 1
-                self.sampleNanoseconds(of: path, scan)
-            }
             var rowCount = 0
             for index in footer.rowGroups.indices where scan.mayMatch(rowGroup: index) {
                 var (start, weight) = (Int64(index), scan.weight(ofRowGroup: index))
@@ -325,7 +319,7 @@ package final class ParquetTable: MemberTable {
     func open(_ path: String) throws(QueryError) -> (file: any ByteRangeFile, footer: Footer) {
         let file = try self.opener(path)
         let version = self.versions[path] ?? ParquetFileVersion(path: path)
-        let footer = try Self.footer(of: file, version, cached: self.cache.withLock { $0[path] })
+        let footer = try Self.footer(of: file, version, cached: self.cache.withLock { $0[path] }, self.rounding)
         self.cache.withLock { $0.insert(footer, for: path) }
         return (file, footer)
     }
@@ -333,7 +327,8 @@ package final class ParquetTable: MemberTable {
     private static func footer(
         of file: any ByteRangeFile,
         _ version: ParquetFileVersion,
-        cached: Footer?
+        cached: Footer?,
+        _ rounding: AcceptedRounding
     ) throws(QueryError) -> Footer {
         guard version.size ?? file.size == file.size else { throw self.changed(file.name) }
         // Each read of a remote file checks its version.
@@ -350,7 +345,7 @@ package final class ParquetTable: MemberTable {
             throw self.changed(file.name)
         }
         if let cached, cached.source.fileSize == bytes.fileSize { return cached }
-        return try Footer(bytes, fileName: file.name, layout: (file as? IdentifiedFile)?.layout)
+        return try Footer(bytes, fileName: file.name, layout: (file as? IdentifiedFile)?.layout, rounding: rounding)
     }
 
     static func changed(_ name: String) -> QueryError {

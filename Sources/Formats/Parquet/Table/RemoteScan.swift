@@ -99,12 +99,11 @@ struct SampledSchema {
         self.summary.samplesChunks = false
     }
 
-    /// Throws if a file needs a wider type for a used column, and warns about a column that the table lacks.
+    /// Throws if a file needs a wider type for a used column, or if a scan of all columns would omit one.
     mutating func check(
         _ opened: (file: any ByteRangeFile, footer: Footer),
         of table: ParquetTable,
-        _ request: ScanRequest,
-        warn: ParquetTable.Warn
+        _ request: ScanRequest
     ) throws(QueryError) {
         self.summary.add(opened.footer, of: opened.file)
         let (fields, name) = (self.summary.fields, opened.file.name)
@@ -116,9 +115,11 @@ struct SampledSchema {
             let message = "the column `\(own.name)` has a wider type in `\(name)` than in the first and last files"
             throw QueryError("type-conflict", message, help: Self.advice)
         }
-        for field in fields.dropFirst(table.storedFields.count) {
-            let text = "the column '\(field.name)' of '\(name)' is ignored, because the first and last files lack it"
-            warn("\(text); \(Self.advice)", field.name)
-        }
+        guard fields.count > table.storedFields.count, table.storedFields.indices.allSatisfy(request.columns.contains)
+        else { return }
+        let column: String = fields[table.storedFields.count].name
+        let message: String =
+            "cannot read '\(name)': it has the column '\(column)', which the first and last files lack"
+        throw QueryError("unknown-field", message, help: Self.advice)
     }
 }

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import TableKit
 
 /// The fields and statistics of a table, which are accumulated from the footers of its files.
 struct TableSummary {
@@ -28,6 +29,7 @@ struct TableSummary {
     private var entries: [Entry]
     private var rowCount = 0.0
     private var hasFiles = false
+    private(set) var columnSets = ColumnSets()
 
     /// Whether a column was matched to a field whose name differs in case.
     ///
@@ -91,6 +93,7 @@ struct TableSummary {
 
     mutating func add(_ footer: Footer, of file: any ByteRangeFile) {
         let schema = footer.schema
+        self.columnSets.add(schema.names)
         let headers = self.prefetchHeaders(footer, of: file)
         defer { extendLifetime(headers) }
         let sampled = self.samplesChunks && (file.remote == nil || headers != nil) ? file : nil

@@ -56,8 +56,18 @@ enum Widening {
         }
     }
 
+    /// Throws if a double would lose digits of a large unscaled value.
+    private static func checkIsDouble(_ value: Int128, _ type: SQLType) throws(QueryError) {
+        var digits: UInt128 = value.magnitude
+        for _ in 0..<type.scale where digits.isMultiple(of: 10) { digits /= 10 }
+        guard digits > 1 << 53 else { return }
+        let problem: String = "a value of the type \(type) has too many digits for DOUBLE, which another file stores"
+        throw QueryError("parquet-value", problem, help: Leaf.roundingHelp)
+    }
+
     /// Converts a column to a wider type, which must be the result of ``common(_:_:)`` for the two types.
-    static func convert(_ column: Column, from: SQLType, to: SQLType) throws(QueryError) -> Column {
+    static func convert(_ column: Column, of leaf: Leaf, to: SQLType) throws(QueryError) -> Column {
+        let from: SQLType = leaf.type
         guard to != .json else { return try TextConversion.json(column, from) }
         guard from != to, from.storage != to.storage || from.scale != to.scale || from == .date else { return column }
         var result = Column(to.storage, count: column.count)
@@ -67,7 +77,11 @@ enum Widening {
         for row in 0..<column.count {
             let value = isNarrow ? Int128(column.int64s[row]) : column.int128s[row]
             switch result.storage {
-            case .double: result.doubles[row] = Double(value) / Double(factor)
+            case .double:
+                if value.magnitude > 1 << 53, !leaf.mayRound, !column.isNull(row) {
+                    try self.checkIsDouble(value, from)
+                }
+                result.doubles[row] = Double(value) / Double(factor)
             case .int128: result.int128s[row] = value &* factor
             default:
                 guard let narrow = Int64(exactly: value &* factor) else {

@@ -14,16 +14,18 @@ package final class AvroDecoder: BinaryDecoder {
     ///
     /// `reader` supplies default values and aliases. If `isStrict` is set, the writer's schema must also resolve to it.
     /// After the frame of a registry, a value of the top-level type `bytes` has no length. A top-level value that is
-    /// not a record fills the field `valueName`.
+    /// not a record fills the field `valueName`. The values of the fields `exactNames` must not be rounded.
     package init(
         writer: AvroSchema,
         reader: AvroSchema? = nil,
         isStrict: Bool = true,
         isFramed: Bool = false,
         fields: [Field],
-        valueName: String = "value"
+        valueName: String = "value",
+        exactNames: Set<String> = []
     ) throws(QueryError) {
         let resolver = AvroResolver(writer: writer, reader: reader ?? writer, isStrict: isStrict && reader != nil)
+        resolver.exactNames = exactNames
         var plan = AvroRecordPlan(steps: [AvroStep(writer.root, of: writer)])
         if writer[writer.root].kind == .record {
             let read = try resolver.branch(of: reader?.root, for: writer.root, name: "value")

@@ -30,6 +30,9 @@ final class AvroResolver {
 
     let layout: AvroLayout
     var missingNames: [String] = []
+
+    /// The columns in which a value that their type would round is an error.
+    var exactNames: Set<String> = []
     private let writer: AvroSchema
     private let reader: AvroSchema
     private let isStrict: Bool
@@ -263,7 +266,9 @@ final class AvroResolver {
             parsesNumbers: node.logical != nil
         )
         guard node.kind != .enum else { return Conversions.chain(self.symbols(node, read, name: name), cast) }
+        let check: ((Column) throws(QueryError) -> Void)? = self.exactness(of: node, read, as: type, name: name)
         return { [logical = node.logical, kind = node.kind] raw throws(QueryError) in
+            try check?(raw)
             if let logical { return try cast(logical.decode(raw, kind: kind)) }
             let numbers = raw.values.cells(Int64.self)
             switch kind {
@@ -273,6 +278,28 @@ final class AvroResolver {
             case .string where type != .bytea: return try cast(raw.checkedAsText())
             default: return try cast(raw)
             }
+        }
+    }
+
+    /// Returns the check of stored numbers that a column could round without the user's consent.
+    private func exactness(
+        of node: AvroSchema.Node,
+        _ read: AvroSchema.Node?,
+        as type: SQLType,
+        name: String
+    ) -> ((Column) throws(QueryError) -> Void)? {
+        guard node.kind == .long, self.exactNames.contains(String(name.prefix { $0 != "." })) else { return nil }
+        if case .ticks(_, unitNanoseconds: 1) = node.logical {
+            return { raw throws(QueryError) in
+                if raw.containsInteger(where: { $0 % 1_000 != 0 }) { throw .lostNanoseconds(in: name) }
+            }
+        }
+        // A reader's schema that promotes the value has made the choice.
+        guard type == .double, read?.kind ?? .long == .long else { return nil }
+        return { raw throws(QueryError) in
+            guard raw.containsInteger(where: { $0.magnitude > 1 << 53 }) else { return }
+            let help: String = "to round it, declare the column, as in types => {'name': 'DOUBLE'}"
+            throw .incompatible("an integer of the field '\(name)' has too many digits for DOUBLE", help: help)
         }
     }
 

@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 
 extension AvroSchema.Node {
     /// The name by which a union refers to the type, as in Avro's JSON encoding.
@@ -29,9 +29,8 @@ extension AvroSchema {
         return schema
     }
 
-    /// The warning for a sink with a union in which a value does not show whether it has the narrow or the wide type.
-    package var widthWarning: String? {
-        guard !self.namesAllBranches else { return nil }
+    /// Throws if a sink has a union in which a value does not show whether it has the narrow or the wide type.
+    package func checkWidths() throws(QueryError) {
         let pairs: [(Kind, Kind)] = [(.int, .long), (.float, .double)]
         for union in self.nodes.indices where self[union].kind == .union {
             let branches = self[union].children.map { self[$0] }
@@ -42,12 +41,15 @@ extension AvroSchema {
                 else { continue }
                 let field = self.nodes.flatMap { Array(zip($0.members, $0.children)) }.first { $0.1 == union }
                 let subject = field.map { "field '\($0.0.name)'" } ?? "schema"
-                return "the Avro \(subject) has a union of \(narrow.rawValue) and \(wide.rawValue), so a value that "
-                    + "was read as one may be written as the other; to keep its branch, set the option unions to "
-                    + "'named' on the Avro source and the sink"
+                throw QueryError(
+                    "missing-option",
+                    "the Avro \(subject) has a union of \(narrow.rawValue) and \(wide.rawValue), so a value that was read "
+                        + "as one may be written as the other",
+                    help: "set the option unions to 'named' on the Avro source and the sink to keep its branch, or to "
+                        + "'plain' on the sink to accept that"
+                )
             }
         }
-        return nil
     }
 
     /// Returns the name that the JSON values of a branch carry, or nil if they need none.

@@ -166,6 +166,9 @@ package struct AvroSchema: Sendable {
 
     package var hasFieldAliases: Bool { self.nodes.contains { $0.members.contains { !$0.aliases.isEmpty } } }
 
+    /// The other names of the top-level fields.
+    package var columnAliases: [String] { self[self.root].members.flatMap(\.aliases) }
+
     /// Renames the fields whose names are aliases in another schema, and returns whether there were any.
     ///
     /// A field is not renamed if `declared` contains only its old name, in lower case.

@@ -14,19 +14,24 @@ package final class ProtobufDecoder: BinaryDecoder {
     private let schema: ProtobufSchema
     private let reader: ProtobufSchema?
     private let fields: [Field]
+
+    /// The fields in which a time with nanoseconds is an error.
+    private let exactNames: Set<String>
     private var plan: Plan = { _ in [] }
     private var depth = 0
 
-    /// The conversions to single values by message type, which are compiled on demand because types may recur.
-    private var documents: [Int: ColumnConversion] = [:]
+    /// The conversions to single values by message type and exactness, which are compiled on demand because types may recur.
+    private var documents: [[Int]: ColumnConversion] = [:]
 
     /// Compiles a decoder, which also finds a field under the name that its number has in `reader`.
     package init(
         _ schema: ProtobufSchema,
         message: Int,
         reader: ProtobufSchema? = nil,
-        fields: [Field]
+        fields: [Field],
+        exactNames: Set<String> = []
     ) throws(QueryError) {
+        self.exactNames = exactNames
         (self.schema, self.reader, self.fields) = (schema, reader, fields)
         self.plan = try self.plan(message, members: fields.map { .init($0.name, $0.type) }, prefix: "")
     }
@@ -120,7 +125,9 @@ package final class ProtobufDecoder: BinaryDecoder {
 
     /// Returns the conversion of a message to one value, which is JSON unless its type is well known.
     private func document(_ message: Int, as type: SQLType, name: String) throws(QueryError) -> ColumnConversion {
-        if let known = self.documents[message] { return known }
+        let isExact: Bool = self.exactNames.contains(String(name.prefix { $0 != "." }))
+        let key: [Int] = [message, isExact ? 1 : 0]
+        if let known = self.documents[key] { return known }
         let members = self.schema[message].members.map {
             SQLType.Member($0.name, type == .json ? .json : self.schema.scalarType(of: $0) ?? .json)
         }
@@ -130,6 +137,9 @@ package final class ProtobufDecoder: BinaryDecoder {
         )
         let convert: ColumnConversion = { column throws(QueryError) in
             let parts = try plan(column)
+            if isExact, known?.hasNanoseconds == true, parts.last?.containsInteger(where: { $0 % 1_000 != 0 }) == true {
+                throw .lostNanoseconds(in: name)
+            }
             if let known { return try known.values(parts) }
             guard type == .json else { return parts[0] }
             return try TextConversion.json(
@@ -137,7 +147,7 @@ package final class ProtobufDecoder: BinaryDecoder {
                 .structure(members)
             )
         }
-        self.documents[message] = convert
+        self.documents[key] = convert
         return convert
     }
 

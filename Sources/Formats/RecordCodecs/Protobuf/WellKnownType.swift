@@ -23,6 +23,9 @@ enum WellKnownType: String, CaseIterable {
         }
     }
 
+    /// Whether the last field of the message counts nanoseconds.
+    var hasNanoseconds: Bool { self == .timestamp || self == .duration || self == .time }
+
     /// Computes the values from the columns of the message's fields.
     func values(_ parts: [Column]) throws(QueryError) -> Column {
         let numbers = parts.map { $0.values.cells(Int64.self) }

@@ -30,6 +30,12 @@ extension QueryError {
         QueryError("incompatible-schema", problem, help: help)
     }
 
+    static func lostNanoseconds(in name: String) -> QueryError {
+        let help: String =
+            "to round it down, declare the column's type, as in types => {'name': 'TIMESTAMP'}, or set :times in FluentAI"
+        return .incompatible("the field '\(name)' has nanoseconds, but times have only microseconds", help: help)
+    }
+
     /// Returns the error with text before its message.
     package func prefixed(with context: String) -> QueryError {
         QueryError(self.code, "\(context): \(self.message)", help: self.help, at: self.range, cause: self.cause)
@@ -148,6 +154,12 @@ extension Column {
             }
         }
         return self
+    }
+
+    /// Returns whether an integer that is not NULL satisfies a condition.
+    @inline(__always) func containsInteger(where predicate: (Int64) -> Bool) -> Bool {
+        let values: Cells<Int64> = self.int64s
+        return (0..<self.count).contains { predicate(values[$0]) && !self.isNull($0) }
     }
 
     var hasNull: Bool { self.nullFlags.map { flags in (0..<self.count).contains { flags[$0] != 0 } } ?? false }

@@ -37,8 +37,10 @@ final class LogCursor {
 
     deinit { self.reader.close() }
 
+    func name(of index: Int) -> String { self.ranges[self.block[index].split].name }
+
     func place(of index: Int) -> String {
-        "the record at offset \(self.block[index].position) of '\(self.ranges[self.block[index].split].name)'"
+        "the record at offset \(self.block[index].position) of '\(self.name(of: index))'"
     }
 
     /// Reads the next messages, or returns false at the end of the ranges.

@@ -3,9 +3,11 @@ internal import ConnectorKit
 internal import Locks
 internal import StreamQuery
 internal import TableKit
+internal import Engine
+internal import TableFormats
 
 /// The messages that a log contains when a batch query starts.
-final class LogTable: ChangeLog {
+final class LogTable: ChangeLog, RejectingTable {
     /// The ranges, which are listed only once so that all scans of a query read the same messages.
     final class Listing: Sendable {
         fileprivate let source: any LogSource
@@ -57,7 +59,11 @@ final class LogTable: ChangeLog {
         return reader.rejectedCount
     }
 
-    private final class Reader: TableReader {
+    func makeRejectionReader() throws(QueryError) -> (any RejectionReader)? {
+        try Reader(self.table, source: self.listing.source, columns: [])
+    }
+
+    private final class Reader: TableReader, RejectionReader {
         private let table: StreamInputTable
         private let source: any LogSource
         private let decoder: ChangeDecoder
@@ -96,6 +102,20 @@ final class LogTable: ChangeLog {
 
         /// Returns the next changes, of which there is at least one.
         func next() throws(QueryError) -> DecodedChanges? {
+            while let decoded = try self.decode() { if decoded.changes.count > 0 { return decoded } }
+            return nil
+        }
+
+        func nextRejected() throws(QueryError) -> [RejectedRecord]? {
+            guard let decoded = try self.decode(), let cursor = self.cursor else { return nil }
+            return decoded.rejected.map {
+                let place = RecordPlace(resource: cursor.name(of: $0.record), offset: cursor.block[$0.record].position)
+                let key: [UInt8]? = unsafe cursor.block[$0.record].key.map { unsafe Array($0) }
+                return RejectedRecord(place: place, bytes: $0.bytes, key: key, reason: $0.reason, range: nil)
+            }
+        }
+
+        private func decode() throws(QueryError) -> DecodedChanges? {
             while let cursor = self.cursor {
                 guard let decoded = try self.decoder.next() else {
                     do { if try !cursor.advance() { self.cursor = nil } } catch { throw QueryError(error) }
@@ -105,7 +125,7 @@ final class LogTable: ChangeLog {
                 }
                 try decoded.check(self.table.onError, place: cursor.place)
                 self.rejectedCount += Int64(decoded.rejected.count)
-                if decoded.changes.count > 0 { return decoded }
+                return decoded
             }
             return nil
         }

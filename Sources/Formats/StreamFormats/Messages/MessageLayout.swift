@@ -19,6 +19,9 @@ struct MessageLayout: Sendable {
 
     /// The positions of the timestamps that are written with a space between the date and the time.
     var spacedColumns: [Int] = []
+
+    /// The columns whose types the user has not declared.
+    var inferredNames: Set<String> = []
     var warn: @Sendable (String) -> Void = { _ in }
 
     init(_ fields: [Field], values: any MessageCodec) {

@@ -27,6 +27,7 @@ struct RecordDecoding {
             columns: fields.compactMap(layout.valueColumns.firstIndex)
         )
         request.primaryKey = layout.primaryKey.compactMap(layout.valueColumns.firstIndex)
+        request.exactNames = layout.inferredNames.intersection(fields.map { layout.fields[$0].name })
         request.checksAllFields = table.onError != .fail
         var keys = DecodeRequest(
             fields: layout.keyColumns.map { layout.fields[$0] },

@@ -47,10 +47,13 @@ struct AvroFormat: TableFormat {
                 schemas.append((file.resource, schema))
             }
         }
+        var files: [(path: String, names: [String])] = []
         for (path, schema) in schemas {
             try AvroTable.reading(path) { () throws(QueryError) in
-                let own = try renames.applied(to: schema).with(unions: options.text("unions")).fields()
+                let renamed: AvroSchema = renames.applied(to: schema)
+                let own = try renamed.with(unions: options.text("unions")).fields()
                 fields = try fields?.united(with: own) ?? own
+                files.append((path, own.map(\.name) + renamed.columnAliases))
             }
         }
         guard let fields = fields ?? columns.fields, !fields.isEmpty else {
@@ -67,7 +70,8 @@ struct AvroFormat: TableFormat {
             statistics: statistics,
             reader: reader,
             renames: renames,
-            unions: options.text("unions")
+            options: options,
+            files: options.flag("union_by_name") == true ? [] : files
         )
     }
 
@@ -90,7 +94,7 @@ struct AvroFormat: TableFormat {
             statistics: statistics,
             reader: try text.isEmpty ? nil : AvroSchema(parsing: text).with(unions: options.text("unions")),
             renames: renames,
-            unions: options.text("unions")
+            options: options
         )
     }
 
@@ -103,7 +107,7 @@ struct AvroFormat: TableFormat {
         // Deflate is the only codec that every reader must support.
         let codec = options.text("compression").flatMap { Self.aliases[$0] ?? AvroCodec(rawValue: $0) } ?? .deflate
         _ = try AvroEncoder(schema, fields: fields)
-        if let text = schema.widthWarning { warnings.report(text, about: "unions") }
+        if options.text("unions") == nil { try schema.checkWidths() }
         return { () throws(QueryError) in try AvroFileWriter(schema, fields: fields, codec: codec) }
     }
 

@@ -14,6 +14,10 @@ final class AvroTable: RangedTable {
     private let reader: AvroSchema?
     private let renames: AvroRenames
     private let unions: String?
+    private let exactNames: Set<String>
+
+    /// The first file of each schema with its columns, unless the files are united by name.
+    private let files: [(path: String, names: [String])]
 
     init(
         _ input: TableInput,
@@ -21,16 +25,23 @@ final class AvroTable: RangedTable {
         statistics: TableStatistics,
         reader: AvroSchema?,
         renames: AvroRenames,
-        unions: String?
+        options: FormatOptions,
+        files: [(path: String, names: [String])] = []
     ) {
-        (self.renames, self.unions) = (renames, unions)
+        (self.renames, self.unions, self.files) = (renames, options.text("unions"), files)
+        self.exactNames = Set<String>(fields.map(\.name).filter { !options.rounding.includes($0, isTime: true) })
         (self.input, self.fields, self.statistics, self.reader) = (input, fields, statistics, reader)
     }
 
     var summary: String { self.input.summary }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
-        try self.input.files().flatMap { file in
+        var sets = ColumnSets()
+        for file in self.files { sets.add(file.names) }
+        for file in self.files {
+            try sets.check(file.names, of: file.path, used: request.columns.map { self.fields[$0].name })
+        }
+        return try self.input.files().flatMap { file in
             stride(from: 0, to: file.byteCount, by: Int(Self.splitBytes)).map { start in
                 let end = min(start + Self.splitBytes, file.byteCount)
                 return TableSplit(
@@ -101,7 +112,8 @@ final class AvroTable: RangedTable {
                         try AvroDecoder(
                             writer: self.table.renames.applied(to: file.schema()).with(unions: self.table.unions),
                             reader: self.table.reader,
-                            fields: self.fields
+                            fields: self.fields,
+                            exactNames: self.table.exactNames
                         )
                     }
                 try file.select(Int(split.start)..<Int(split.end ?? .max))

@@ -25,7 +25,7 @@ struct CSVBlockIndex {
     private let syntax: CSVSyntax
     private let fieldCount: Int
     private let headerLength: Int
-    private let headerByte: UInt8
+    private let header: RepeatedHeader
     private let capacity: Int
 
     /// The position before the first record, followed by the position of the delimiter after each cell.
@@ -38,11 +38,11 @@ struct CSVBlockIndex {
     /// Whether indexing stopped at an irregular record.
     private(set) var isBlocked = false
 
-    init(_ syntax: CSVSyntax, fieldCount: Int, header: [UInt8]) {
+    init(_ syntax: CSVSyntax, fieldCount: Int, header: RepeatedHeader) {
         self.syntax = syntax
         self.fieldCount = fieldCount
-        self.headerLength = header.isEmpty ? Int.min / 2 : header.count
-        self.headerByte = header.first ?? 0
+        self.headerLength = header.length
+        self.header = header
         self.capacity = max(min(Self.cellLimit, ColumnBatch.rowLimit * fieldCount), fieldCount)
         self.cellEnds = Buffer(byteCount: 4 * (self.capacity + Self.slack))
     }
@@ -75,8 +75,12 @@ struct CSVBlockIndex {
         let hasReturn = end > start && text[end &- 1] == UInt8(ascii: "\r")
         let (length, first) = (end &- start &- (hasReturn ? 1 : 0), text[start])
         if length < self.fieldCount || first == self.syntax.comment || first == 0x1A { return true }
-        return length == self.headerLength && first == self.headerByte
+        return length == self.headerLength && self.header.mayStart(with: first) && self.isHeader(text, start, length)
             || length == self.headerLength &+ 3 && first == 0xEF
+    }
+
+    @inline(never) private func isHeader(_ text: Columns.Bytes, _ start: Int, _ length: Int) -> Bool {
+        self.header.match(text[start..<start + length].engineBytes, self.syntax) != .other
     }
 
     private mutating func findDelimiters(_ text: Columns.Bytes, from start: Int) -> (Int, Int, Bool) {

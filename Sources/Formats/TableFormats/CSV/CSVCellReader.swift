@@ -25,6 +25,10 @@ final class CSVCellReader: CellReader {
     private var places: [Int?] = []
     private var split: Split?
     private var needsParser = false
+    private var hasEmptyRow: Bool = false
+
+    /// The offset of the end of the bytes whose last line has been checked.
+    private var checkedEnd: Int64?
 
     /// The columns and record offsets of a batch that was read by the slow-path parser.
     private var parsed: (columns: [Column], offsets: [Int64])?
@@ -32,6 +36,7 @@ final class CSVCellReader: CellReader {
 
     private(set) var consumedBytes: Int64 = 0
     private(set) var rejectedCount: Int64 = 0
+    var rejections: [Rejection] = []
 
     /// The total size of the completed splits, and the number of bytes read when the current split was opened.
     private var progress: (done: Int64, base: Int64) = (0, 0)
@@ -66,49 +71,34 @@ final class CSVCellReader: CellReader {
             guard start < split.end ?? .max else { return self.consumedBytes += split.weightBytes }
             try self.window.open(split.moved(to: start), of: self.input.source, framing: .stream)
         }
-        self.split = split
+        (self.split, self.checkedEnd) = (split, nil)
         self.needsParser = self.index == nil
     }
 
     private func begin(_ file: CSVFile) throws(QueryError) {
         self.file = nil
-        if !self.request.isSampling { file.reportDoubts(to: self.input.warnings) }
+        try file.checkIsUnambiguous()
         let (places, fieldCount) = try self.match(file)
         self.places = self.request.columns.map { places[$0] }
         self.fieldCount = fieldCount
         self.file = file
-        let isRegular = file.layout.syntax.escape == 0 && !file.layout.hasSpacedSeparators && fieldCount > 0
+        let isRegular: Bool =
+            file.layout.syntax.escape == 0 && !file.layout.hasSpacedSeparators && fieldCount > 0
+            && self.settings.dialect.skipsTotals != true
         self.index =
-            isRegular ? CSVBlockIndex(file.layout.syntax, fieldCount: fieldCount, header: file.headerBytes) : nil
-        if let other = file.layout.otherSeparator {
-            self.warn(about: "separator") {
-                let (used, rival) = (Self.shown(file.layout.syntax.separator), Self.shown(other))
-                return "'\(file.resource)' is read with the separator \(used), but \(rival) is also plausible; set "
-                    + "delim to choose one"
-            }
-        }
-        if let start = file.layout.swallowingRecord { self.warnAboutSwallowedLines(at: Int64(start)) }
-    }
-
-    private static func shown(_ separator: UInt8) -> String {
-        separator == UInt8(ascii: "\t") ? "'\\t'" : "'\(Unicode.Scalar(separator))'"
+            isRegular ? CSVBlockIndex(file.layout.syntax, fieldCount: fieldCount, header: file.repetition) : nil
+        if let start = file.layout.swallowingRecord { throw self.swallowedLines(at: Int64(start)) }
     }
 
     /// Returns the index of each table column in a file, and the number of fields in the file's records.
     private func match(_ file: CSVFile) throws(QueryError) -> ([Int?], Int) {
         let (names, start) = (file.names, "cannot read '\(file.resource)': ")
-        guard file.hasHeader, !names.isEmpty else { return (Array(self.keys.indices), self.keys.count) }
+        guard file.hasHeader, !names.isEmpty, !self.settings.followsPostgres else {
+            return (Array(self.keys.indices), self.keys.count)
+        }
         let places = names.places(of: self.keys)
         let listed = "the header has " + names.listed
         if self.settings.declared != nil {
-            if self.settings.followsPostgres, names.count == places.count, !places.contains(nil),
-                !places.elementsEqual(places.indices, by: { $0 == $1 })
-            {
-                self.warn(about: "order") {
-                    "the columns of '\(file.resource)' are matched by name, whereas PostgreSQL would match them by "
-                        + "position; list them after the table's name in the order of the header"
-                }
-            }
             guard let missing = places.firstIndex(of: nil) else { return (places, names.count) }
             let isRenamed = places.enumerated().allSatisfy { $0.element == nil || $0.element == $0.offset }
             if isRenamed, (file.usedFieldCount...names.count).contains(self.keys.count) {
@@ -125,10 +115,9 @@ final class CSVCellReader: CellReader {
             let message = start + "it has none of the columns of the other files"
             throw QueryError("unknown-column", message, help: listed + "; use a pattern that excludes the file")
         }
-        for column in self.request.columns where places[column] == nil {
-            self.warn(about: "missing \(column)") {
-                "'\(file.resource)' has no column '\(self.keys[column])', so its rows have NULL in that column"
-            }
+        if !self.request.isSampling {
+            let read: [String] = self.request.usedColumns.map { self.keys[$0] }
+            try self.settings.columnSets.check(names, of: file.resource, used: read)
         }
         let used = Set(places)
         if self.request.reportsUnknownFields, let extra = names.indices.first(where: { !used.contains($0) }) {
@@ -156,8 +145,8 @@ final class CSVCellReader: CellReader {
                 if count == 0, self.needsParser { continue }
             }
             self.consumedBytes = self.progress.done + min(split.weightBytes, window.consumedBytes - self.progress.base)
-            if count > 0, window.isNearEnd, window.index == window.count { self.warnAboutTotal(in: file) }
-            if count > 0 { return count }
+            if window.isNearEnd, window.position + Int64(window.count) <= end { try self.checkLastLine(of: file) }
+            if count > 0 || !self.rejections.isEmpty { return count }
             if window.offset < end { try self.refill() }
         }
         if end < .max, window.offset >= end, !self.request.isSampling {
@@ -203,32 +192,35 @@ final class CSVCellReader: CellReader {
         self.parsed?.offsets[row] ?? self.window.position + Int64(self.index?.start(ofRow: row) ?? 0)
     }
 
+    func record(ofRow row: Int) -> [UInt8] {
+        guard let file = self.file else { return [] }
+        var parser = CSVRecordParser(file.layout.syntax, empty: self.window.bytes)
+        _ = parser.parse(self.window.bytes, from: Int(self.offset(ofRow: row) - self.window.position), isAtEnd: true)
+        return parser.record.array
+    }
+
     private func error(_ problem: String, help: String, at offset: Int64) -> QueryError {
         let place = self.input.location(of: offset, in: self.file?.resource ?? "")
         return QueryError("invalid-record", "cannot read \(place): \(problem)", help: help)
     }
 
-    private func warn(about subject: String, _ text: () -> String) {
-        if !self.request.isSampling { self.input.warnings.report(text(), about: subject) }
-    }
-
-    private func warnAboutTotal(in file: CSVFile) {
-        let text = self.window.bytes.engineBytes
+    /// Throws if the window ends in a line that could be the sum of the others.
+    private func checkLastLine(of file: CSVFile) throws(QueryError) {
+        let (text, end) = (self.window.bytes.engineBytes, self.window.position + Int64(self.window.count))
+        guard self.settings.dialect.skipsTotals == nil, exchange(&self.checkedEnd, with: end) != end else { return }
         var total = TotalLine()
         total.examine(text, after: text.slice(0, 0), isFirst: self.window.position == 0, file.layout.syntax)
         guard let line = total.text else { return }
-        self.warn(about: "total") {
-            "the last line of '\(file.resource)', '\(line)', looks like a total and is read as a row; remove it from "
-                + "the file, or filter it out"
-        }
+        throw QueryError(
+            "ambiguous-input",
+            "cannot read '\(file.resource)': its last line, '\(line)', looks like a total",
+            help: "set skip_totals => true to skip it, or skip_totals => false to read it as a row"
+        )
     }
 
-    private func warnAboutSwallowedLines(at offset: Int64) {
-        self.warn(about: "quotes") {
-            "the record at \(self.input.location(of: offset, in: self.file?.resource ?? "")) has a quoted field whose "
-                + "lines look like separate records; set quote => '' if quotes are ordinary characters, or "
-                + "quote => '\"' if they enclose fields"
-        }
+    private func swallowedLines(at offset: Int64) -> QueryError {
+        let help: String = "set quote => '' if quotes are ordinary characters, or quote => '\"' if they enclose fields"
+        return self.error("the lines of a quoted field look like separate records", help: help, at: offset)
     }
 }
 
@@ -250,7 +242,12 @@ extension CSVCellReader {
                 guard self.request.skipsErrors || offsets.isEmpty else { break }
                 guard self.request.skipsErrors else { throw self.error(problem, help: help, at: window.offset) }
                 self.rejectedCount += 1
-            } else if self.isRecord(parser, file) {
+                if self.request.keepsRejections {
+                    self.rejections.append(
+                        Rejection(offset: window.offset, bytes: parser.record.array, reason: problem)
+                    )
+                }
+            } else if try self.isRecord(parser, file) {
                 for position in columns.indices {
                     self.set(&columns[position], row: offsets.count, to: self.places[position], of: parser, file)
                 }
@@ -283,6 +280,7 @@ extension CSVCellReader {
         guard count != expected, !parser.scanner.isComment, !self.isBlank(parser), parser.record.count >= count else {
             return nil
         }
+        if self.isSkippedTotal(parser, file) { return nil }
         if count < expected ? self.settings.dialect.allowsShortRows : parser.usedFieldCount <= expected { return nil }
         var help =
             count < expected
@@ -292,23 +290,35 @@ extension CSVCellReader {
         return (problem, "\(help), or \(skip)")
     }
 
+    private func isSkippedTotal(_ parser: borrowing CSVRecordParser, _ file: CSVFile) -> Bool {
+        self.settings.dialect.skipsTotals == true && TotalLine.isLabelled(parser.record.engineBytes, file.layout.syntax)
+    }
+
     /// Returns whether a well-formed line is a data row.
-    private func isRecord(_ parser: borrowing CSVRecordParser, _ file: CSVFile) -> Bool {
-        guard !parser.scanner.isComment, !self.isBlank(parser) else { return false }
+    private func isRecord(_ parser: borrowing CSVRecordParser, _ file: CSVFile) throws(QueryError) -> Bool {
+        guard !parser.scanner.isComment, !self.isBlank(parser), !self.isSkippedTotal(parser, file) else { return false }
         let (record, syntax, offset) = (parser.record.engineBytes, file.layout.syntax, self.window.offset)
         guard record.count >= parser.fields.count else {
             guard self.settings.skipsEmptyRows == nil else { return self.settings.skipsEmptyRows == false }
-            self.warn(about: "empty") {
+            guard !self.request.isSampling, !exchange(&self.hasEmptyRow, with: true) else { return true }
+            self.input.warnings.report(
                 "\(self.input.location(of: offset, in: file.resource)) has no values and is read as a row of NULLs; "
-                    + "set skip_empty_rows => true to skip such lines, or false to keep them"
-            }
+                    + "set skip_empty_rows => true to skip such lines, or false to keep them",
+                about: "empty"
+            )
             return true
         }
-        if syntax.distrustsQuotes, syntax.swallowsLines(record, fieldCount: parser.fields.count) {
-            self.warnAboutSwallowedLines(at: offset)
+        // A sample may start inside a quoted field.
+        let isExact: Bool = !self.request.isSampling
+        if syntax.distrustsQuotes, isExact, syntax.swallowsLines(record, fieldCount: parser.fields.count) {
+            throw self.swallowedLines(at: offset)
         }
-        guard file.repetition.mayMatch(record), file.repetition.match(record, syntax) == .repeated else { return true }
-        return false
+        let match: RepeatedHeader.Match =
+            file.repetition.mayMatch(record) ? file.repetition.match(record, syntax) : .other
+        guard match == .similar, isExact else { return match == .other }
+        let help: String =
+            "read concatenated files separately, because the first header names the columns of all records"
+        throw self.error("the record consists of the column names in another order", help: help, at: offset)
     }
 
     private func set(
@@ -327,7 +337,9 @@ extension CSVCellReader {
             return self.unescaped.reset()
         }
         guard !field.isQuoted else { return column.set(row, TextView(padded: text)) }
-        while file.layout.hasSpacedSeparators, place > 0, text.count > 0, text[0] == UInt8(ascii: " ") {
+        while file.layout.hasSpacedSeparators, !self.settings.followsPostgres, place > 0, text.count > 0,
+            text[0] == UInt8(ascii: " ")
+        {
             text = text[1..<text.count]
         }
         if self.settings.nulls.contains(text) { column.setNull(row) } else { column.set(row, TextView(padded: text)) }
@@ -344,6 +356,8 @@ extension CSVCellReader: RecordCellReader {
         try self.window.open(whole, of: self.input.source, framing: .stream)
         let file = try CSVFile(self.window, resource: split.resource, settings: self.settings)
         try self.begin(file)
+        self.checkedEnd = nil
+        if self.window.isNearEnd { try self.checkLastLine(of: file) }
         return Int64(file.firstRecord)
     }
 
@@ -380,7 +394,7 @@ extension CSVCellReader: RecordCellReader {
                 malformed.append(MalformedRecord(record, problem))
             } else if (end..<line.count).contains(where: { line[$0] > UInt8(ascii: " ") }) {
                 malformed.append(MalformedRecord(record, "the message contains several CSV records"))
-            } else if self.isRecord(parser, file) {
+            } else if try self.isRecord(parser, file) {
                 for position in columns.indices {
                     self.set(&columns[position], row: records.count, to: self.places[position], of: parser, file)
                 }

@@ -1,6 +1,7 @@
 internal import Columns
 internal import Engine
 internal import JobPlan
+internal import TableKit
 
 /// The options for reading the CSV files of a table.
 struct CSVSettings: Sendable {
@@ -16,12 +17,28 @@ struct CSVSettings: Sendable {
     /// Whether the statement leaves it to the first file to determine ``hasHeader``.
     var isHeaderDetected = false
 
-    /// Whether the statement is also valid in PostgreSQL, which detects neither a header nor a separator.
-    var followsPostgres = false
+    /// Whether the files are read as PostgreSQL reads them, which detects nothing and matches columns by position.
+    private(set) var followsPostgres = false
+
+    /// Whether a first line that PostgreSQL would load is data, unless it has the names of the columns.
+    var prefersData: Bool = false
+
+    /// The columns of the sampled files, unless they are united by name.
+    var columnSets = ColumnSets()
 
     /// The user-specified columns, if any.
     var declared: [Field]?
     var declaredNames: [String]? { self.declared?.map(\.name) }
+
+    /// Replaces detection with the defaults of PostgreSQL's `COPY`.
+    mutating func followPostgres() {
+        (self.followsPostgres, self.hasHeader) = (true, self.hasHeader ?? false)
+        self.dialect.separator = self.dialect.separator ?? CSVDialect.standardSeparator
+        self.dialect.escape = self.dialect.escape ?? CSVDialect.quote
+        self.dialect.quotes = self.dialect.quotes ?? true
+        self.dialect.skippedLines = self.dialect.skippedLines ?? 0
+        self.dialect.skipsTotals = self.dialect.skipsTotals ?? false
+    }
 }
 
 /// A parser for individual CSV records, which accepts the same syntax as the CSV reader for FluentAI jobs.
@@ -90,15 +107,13 @@ struct CSVFile {
     /// The number of fields in the first record, excluding trailing empty fields.
     private(set) var usedFieldCount = 0
 
-    /// The header without its line terminator, or an empty array if there is no header.
-    private(set) var headerBytes: [UInt8] = []
     private(set) var repetition = RepeatedHeader()
 
     /// The position of the first record after the header.
     private(set) var firstRecord = 0
 
-    /// How the first line is treated and why, if that may be wrong.
-    private var headerDoubt: String?
+    /// Whether the first line could be either a header or a row.
+    private var hasAmbiguousHeader: Bool = false
 
     /// Detects the layout from a read buffer positioned at the start of the file, without advancing it.
     init(_ window: TextWindow, resource: String, settings: CSVSettings) throws(QueryError) {
@@ -110,12 +125,25 @@ struct CSVFile {
         self.hasHeader = dialect.hasHeader
         var lines = try self.lines(in: window)
         // The values of a single column may contain any separator, unless a header selects it from several columns.
-        if settings.followsPostgres, dialect.separator == nil, let names = settings.declaredNames, names.count == 1,
+        if settings.prefersData, dialect.separator == nil, let names = settings.declaredNames, names.count == 1,
             case let first = lines.first?.texts ?? [], first.count == 1 || first.places(of: names) == [nil]
         {
             dialect.separator = CSVDialect.standardSeparator
             self.layout = CSVLayout(dialect, names: names, of: window.bytes.engineBytes)
             lines = try self.lines(in: window)
+        }
+        if let other = self.layout.otherSeparator, let count = settings.declared?.count {
+            // The number of declared columns may fit only one of the separators.
+            let (own, fitsOwn) = (self.layout.syntax.separator, lines.first?.texts.count == count)
+            var rival: CSVFile = self
+            var otherDialect: CSVDialect = dialect
+            otherDialect.separator = other
+            rival.layout = CSVLayout(otherDialect, names: [], of: window.bytes.engineBytes)
+            if try (rival.lines(in: window).first?.texts.count == count) != fitsOwn {
+                dialect.separator = fitsOwn ? own : other
+                self.layout = CSVLayout(dialect, names: settings.declaredNames ?? [], of: window.bytes.engineBytes)
+                lines = try self.lines(in: window)
+            }
         }
         if self.hasHeader, dialect.skippedLines == nil { lines.removeFirst(Self.titleCount(of: lines)) }
         if settings.hasHeader == nil, !self.startsWithHeader(lines, settings) {
@@ -133,18 +161,33 @@ struct CSVFile {
         self.firstRecord = self.layout.start
         guard self.hasHeader else { return }
         try self.readHeader(first, in: window)
-        if settings.isHeaderDetected, let fields = settings.declared, !FirstLine(first.texts, fields).isCertainHeader {
-            self.headerDoubt = "is skipped as a header, although it differs from the declared column names"
+        if settings.followsPostgres { self.repetition = RepeatedHeader() }
+        if settings.isHeaderDetected, let fields = settings.declared {
+            self.hasAmbiguousHeader = FirstLine(first.texts, fields).mayBeRow(settings)
         }
     }
 
-    func reportDoubts(to warnings: TableWarnings) {
-        if self.layout.isMarkup {
-            warnings.report("'\(self.resource)' is read as CSV, but it starts like an HTML page", about: "html")
+    /// Throws if the start of the file is not a table, or has two readings.
+    func checkIsUnambiguous() throws(QueryError) {
+        func refusal(_ problem: String, help: String) -> QueryError {
+            QueryError("ambiguous-input", "cannot read '\(self.resource)': \(problem)", help: help)
         }
-        guard let doubt = self.headerDoubt else { return }
-        let help = "set header => true if it names the columns, or header => false if it does not"
-        warnings.report("the first line of '\(self.resource)' \(doubt); \(help)", about: "first line")
+        func shown(_ separator: UInt8) -> String {
+            separator == UInt8(ascii: "\t") ? "'\\t'" : "'\(Unicode.Scalar(separator))'"
+        }
+        if self.layout.isMarkup {
+            throw refusal("it starts like an HTML or XML document", help: "if it is a table, set skip => 0")
+        }
+        if let other = self.layout.otherSeparator {
+            let problem: String =
+                "its records split evenly at both \(shown(self.layout.syntax.separator)) and \(shown(other))"
+            throw refusal(problem + "; set delim to one of them", help: "")
+        }
+        guard self.hasAmbiguousHeader else { return }
+        throw refusal(
+            "its first line could be a header or a row",
+            help: "set header => true if it names the columns, or header => false if it does not"
+        )
     }
 
     private mutating func readHeader(_ line: Line, in window: TextWindow) throws(QueryError) {
@@ -165,7 +208,6 @@ struct CSVFile {
             throw QueryError("invalid-record", message, help: "convert all line endings to newlines")
         }
         self.names = CSVHeader.distinct(line.texts)
-        self.headerBytes = parser.record.array
         self.repetition = RepeatedHeader(parser.record.engineBytes, parser.fields)
         self.firstRecord = line.range.upperBound
     }
@@ -210,7 +252,7 @@ struct CSVFile {
     }
 
     /// Returns whether a cell is a number, a boolean or a date, or nil if it is empty.
-    fileprivate static func isValue(_ text: String) -> Bool? {
+    static func isValue(_ text: String) -> Bool? {
         let buffer = Buffer(copying: Array(text.utf8))
         defer { withExtendedLifetime(buffer) {} }
         return CellClass(buffer.bytes.engineBytes).map { $0.form != .text || buffer.bytes.startsWithDate }
@@ -227,15 +269,16 @@ struct CSVFile {
         }
         guard let fields = settings.declared else {
             guard labelled.isEmpty, kinds.contains(true) else { return true }
-            if kinds.contains(false) { self.headerDoubt = "is read as data, because it contains numbers or dates" }
-            return false
+            let isHeader: Bool? = PeriodNames(first.texts, above: lines.dropFirst().map(\.texts)).isHeader
+            self.hasAmbiguousHeader = isHeader == nil
+            return isHeader == true
         }
         let line = FirstLine(first.texts, fields)
         // A line that contains other typed values is more likely a row with an invalid cell than a header.
         let labels = kinds.contains(true) ? [] : labelled
         guard line.hasHalfOfNames || !labels.isEmpty else { return false }
         if line.isHeader(labels: labels, settings) { return true }
-        self.headerDoubt = "is read as data, although it resembles a header"
+        self.hasAmbiguousHeader = true
         return false
     }
 }
@@ -262,6 +305,15 @@ private struct FirstLine {
             || self.named.contains { $0.type != .text } && !self.cells.contains { CSVFile.isValue($0) == true }
     }
 
+    /// Returns whether a line that is taken for a header is also a valid row, which no name distinguishes from one.
+    func mayBeRow(_ settings: CSVSettings) -> Bool {
+        let hasNames: Bool =
+            2 * self.named.count > self.fields.count
+            || !self.named.isEmpty && !self.cells.contains { CSVFile.isValue($0) == true }
+        return !hasNames && self.cells.count == self.fields.count
+            && self.cells.indices.allSatisfy { self.isValid(at: $0, settings) }
+    }
+
     private func isValid(at index: Int, _ settings: CSVSettings) -> Bool {
         let cell = Column(.bytes, [.text(self.cells[index])])
         let options = CellOptions(isLoose: true, hasWrittenDates: true)
@@ -273,7 +325,7 @@ private struct FirstLine {
     func isHeader(labels: [Int], _ settings: CSVSettings) -> Bool {
         if self.isCertainHeader || 2 * self.named.count > self.fields.count { return true }
         let typed = labels.filter { $0 >= self.fields.count || self.fields[$0].type != .text }
-        guard settings.followsPostgres else {
+        guard settings.prefersData else {
             // Text with a digit, such as a postcode, is probably a value of a text column.
             return !self.named.isEmpty || !typed.isEmpty
                 || labels.contains { !self.cells[$0].contains(where: \.isNumber) }

@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 internal import SQLBinder
+internal import TableKit
 internal import WireFormat
 
 /// The CSV format: delimited text with an optional header.
@@ -33,6 +34,7 @@ struct CSVFormat: TableFormat {
             FormatOption("quote", kind: .word(["\"", ""])),
             FormatOption("skip", kind: .integer(0...1_000)),
             FormatOption("skip_empty_rows", kind: .flag),
+            FormatOption("skip_totals", kind: .flag),
         ]
 
     let writeOptions = [
@@ -61,8 +63,11 @@ struct CSVFormat: TableFormat {
         settings.dialect.allowsShortRows = options.flag("null_padding") ?? false
         settings.dialect.escapesFormulas = options.flag("escape_formulas") ?? !options.isForPrograms
         settings.nulls = NullTexts(options.texts("nullstr") ?? [""])
+        settings.dialect.skipsTotals = options.flag("skip_totals")
+        if options.isPostgresCopy, options.isFormatGiven, options.formatName != CopyText.name {
+            settings.followPostgres()
+        }
         settings.isHeaderDetected = settings.hasHeader == nil
-        settings.followsPostgres = options.isPostgresCopy && options.isFormatGiven
         return settings
     }
 
@@ -76,14 +81,16 @@ struct CSVFormat: TableFormat {
         settings.declared = declared.fields
         var cellOptions = try options.cellOptions(isLoose: true)
         // PostgreSQL never writes a decimal comma, and a guess would turn 1.234 into 1234.
-        if options.formatName == CopyText.name, options.isFormatGiven, cellOptions.decimalSeparator == nil {
+        if options.isPostgresCopy, options.isFormatGiven, cellOptions.decimalSeparator == nil {
             cellOptions.decimalSeparator = UInt8(ascii: ".")
         }
         var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
         if input.isFiles {
+            var sets = ColumnSets()
             let names =
                 options.formatName == CopyText.name
-                ? [] : try Self.names(in: input, &settings, isAll: options.sampleRowCount == nil)
+                ? [] : try Self.names(in: input, &settings, sets: &sets, isAll: options.sampleRowCount == nil)
+            if options.flag("union_by_name") != true { schema.columnSets = sets }
             if !schema.isDeclared { schema.columns = [TextColumn](keys: names) }
             if let given = options.texts("names") { try Self.rename(&schema, to: given) }
             if !schema.isDeclared,
@@ -104,6 +111,7 @@ struct CSVFormat: TableFormat {
         }
         schema.write(to: &description)
         description.write(settings.hasHeader) { flag, writer in writer.write(flag) }
+        schema.writeReadings(to: &description)
         let readers = try Self.readers(input, schema, settings, options)
         return TextTable(input, schema: schema, options: cellOptions, makeCellReader: readers)
     }
@@ -131,11 +139,12 @@ struct CSVFormat: TableFormat {
         from description: inout MessageReader
     ) throws(QueryError) -> any Table {
         var settings = try Self.settings(options)
-        let schema = try description.described(TextSchema.init(from:))
+        var schema = try description.described(TextSchema.init(from:))
         settings.declared = schema.isDeclared ? schema.columns.map { Field($0.key, $0.field.type) } : nil
         settings.hasHeader = try description.described { reader throws(MessageError) in
             try reader.readOptional { reader throws(MessageError) in try reader.readFlag() }
         }
+        try description.described { reader throws(MessageError) in try schema.readReadings(from: &reader) }
         let readers = try Self.readers(input, schema, settings, options)
         return TextTable(
             input,
@@ -156,7 +165,9 @@ struct CSVFormat: TableFormat {
             let syntax = try CopyText(options, names: keys)
             return { CopyTextReader(input, syntax: syntax, request: $0) }
         }
-        return { CSVCellReader(input, settings: settings, keys: keys, request: $0, starts: starts) }
+        var settings: CSVSettings = settings
+        settings.columnSets = schema.columnSets
+        return { [settings] in CSVCellReader(input, settings: settings, keys: keys, request: $0, starts: starts) }
     }
 
     /// Returns the names of the columns in the sampled files.
@@ -165,6 +176,7 @@ struct CSVFormat: TableFormat {
     private static func names(
         in input: TableInput,
         _ settings: inout CSVSettings,
+        sets: inout ColumnSets,
         isAll: Bool
     ) throws(QueryError) -> [String] {
         let window = TextWindow(blockBytes: CSVLayout.headBytes)
@@ -173,7 +185,8 @@ struct CSVFormat: TableFormat {
             try window.open(sampled.part(0, of: 1), of: input.source, framing: .stream)
             let file = try CSVFile(window, resource: sampled.resource, settings: settings)
             guard !file.names.isEmpty else { return }
-            file.reportDoubts(to: input.warnings)
+            try file.checkIsUnambiguous()
+            sets.add(file.names)
             settings.hasHeader = file.hasHeader
             let used = Set(file.names.places(of: names))
             names += file.names.indices.filter { !used.contains($0) }.map { file.names[$0] }

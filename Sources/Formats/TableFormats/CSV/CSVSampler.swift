@@ -17,12 +17,16 @@ struct CSVSampler {
     /// For each column, whether it has an integer that does not fit in 64 bits, and whether it has an infinity.
     private var extremes: [(isWide: Bool, isInfinite: Bool)]
 
+    /// For each column, the smallest and the largest length of the cells that start with a digit.
+    private var widths: [ClosedRange<Int>?]
+
     /// Creates a sampler that infers types for the untyped columns, unless the schema is declared.
     init(_ schema: TextSchema, types: [SQLType?]) {
         self.schema = schema
         self.times = types.map { _ in .times }
         self.texts = types.map { _ in TextEvidence() }
         self.extremes = types.map { _ in (false, false) }
+        self.widths = types.map { _ in nil }
         for (index, type) in types.enumerated() {
             if let type { self.schema.columns[index].field.type = type }
             self.schema.columns[index].isInferred = type == nil && !schema.isDeclared
@@ -49,17 +53,21 @@ struct CSVSampler {
             visit: { piece throws(QueryError) in try self.add(piece, options: options) }
         )
         let inferred = TableSchema(self.evidence, decimal: options.decimalSeparator)
-        for index in keys.indices { self.decide(index, inferred) }
+        for index in keys.indices { self.decide(index, inferred, of: input.summary) }
         self.schema.statistics = try sample.statistics(of: input, columns: self.schema.columns, options: options)
         return self.schema
     }
 
     private mutating func add(_ piece: TextSample.Piece, options: CellOptions) throws(QueryError) {
         self.separators.insert(piece.separator)
+        for (index, column) in self.schema.columns.enumerated() where column.needsPattern(options) {
+            try self.texts[index].add(piece.batch.columns[index], isLoose: true)
+        }
         for (index, column) in self.schema.columns.enumerated() where column.isInferred || column.field.type.isNumeric {
             let cells = piece.batch.columns[index]
             let texts = cells.texts
             var evidence = ColumnEvidence()
+            var (narrowest, widest) = (self.widths[index]?.lowerBound ?? .max, self.widths[index]?.upperBound ?? 0)
             for row in 0..<cells.count {
                 let text = texts.bytes(at: row).withoutBlanks
                 if text.isSpecialDouble, !text.engineBytes.isMissingValue {
@@ -71,15 +79,17 @@ struct CSVSampler {
                     let digits = text.string.filter { $0.isNumber || $0 == "-" }
                     if Int64(digits) == nil { self.extremes[index].isWide = true }
                 }
+                if text.isDigit(at: 0) { (narrowest, widest) = (min(narrowest, text.count), max(widest, text.count)) }
                 evidence.add(text.engineBytes, at: 0, of: piece.resource)
             }
+            if widest > 0 { self.widths[index] = narrowest...widest }
             self.evidence.add(evidence, named: column.key, separator: piece.separator)
             if column.isInferred { try self.times[index].add(cells, options: options) }
             if column.isInferred { try self.texts[index].add(cells, isLoose: true) }
         }
     }
 
-    private mutating func decide(_ index: Int, _ inferred: TableSchema) {
+    private mutating func decide(_ index: Int, _ inferred: TableSchema, of summary: String) {
         var column = self.schema.columns[index]
         for separator in self.separators {
             column.styles[separator] = inferred.style(of: column.key, separator: separator)
@@ -96,11 +106,21 @@ struct CSVSampler {
                 }
             column.field.type = self.times[index].best ?? type
         }
-        column.doubt = inferred.columns[column.key].flatMap { Self.doubt(about: column, $0) }
+        self.texts[index].applyPattern(to: &column)
+        let name: String = column.field.name
+        if column.field.type.isNumeric, let cell = inferred.columns[column.key]?.assumedFraction {
+            column.refusal =
+                "cannot read the column '\(name)' of '\(summary)': the point in '\(cell.text)' could be a decimal or a "
+                + "thousands separator; set decimal_separator => '.' to read a fraction, or ',' to read thousands"
+        }
         if column.isInferred, column.field.type == .text {
-            let name = column.field.name
-            column.doubt = self.texts[index].doubt(about: name) ?? column.doubt
-            var reason = column.doubt ?? self.texts[index].reason(about: name, isJSON: false)
+            let numbers: TableSchema.Doubt? = inferred.columns[column.key]?.doubt
+            let dates: String? = self.texts[index].doubt(about: name)
+            let doubt: String? = dates ?? numbers.flatMap { Self.text(of: $0, about: name) }
+            if doubt != nil, dates != nil || !self.hasCodes(index, numbers) {
+                self.schema.inference.unordered.insert(name.lowercased())
+            }
+            var reason: String = doubt ?? self.texts[index].reason(about: name, isJSON: false)
             if case .outliers(let cell, .prefix, _, _, _) = inferred.columns[column.key]?.doubt {
                 reason =
                     "the column '\(name)' is read as text, because '\(cell.text)' has a leading zero or a plus sign"
@@ -110,13 +130,13 @@ struct CSVSampler {
         self.schema.columns[index] = column
     }
 
-    private static func doubt(about column: TextColumn, _ inferred: TableSchema.Column) -> String? {
-        let name = column.field.name
-        if column.field.type.isNumeric, let cell = inferred.assumedFraction {
-            return "in the column '\(name)', '\(cell.text)' is read as a decimal fraction, but the point might be a "
-                + "thousands separator; set decimal_separator"
-        }
-        guard column.isInferred, column.field.type == .text, let doubt = inferred.doubt else { return nil }
+    /// Returns whether a column holds codes such as `536365` and `C536379`, whose numbers have the same order as text.
+    private func hasCodes(_ index: Int, _ doubt: TableSchema.Doubt?) -> Bool {
+        guard case .outliers(let first, _, _, _, .integer) = doubt else { return false }
+        return self.widths[index]?.count == 1 && first.text.contains(where: \.isNumber)
+    }
+
+    private static func text(of doubt: TableSchema.Doubt, about name: String) -> String? {
         let start = "the column '\(name)' is read as text, because "
         switch doubt {
         case .unknownSeparator(let cell):

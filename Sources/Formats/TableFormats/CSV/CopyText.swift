@@ -7,7 +7,9 @@ internal import SQLBinder
 struct CopyText: Sendable {
     static let name = "text"
     static let options = CSVFormat().readOptions.filter {
-        !["comment", "escape", "names", "null_padding", "quote", "skip", "skip_empty_rows"].contains($0.names[0])
+        !["comment", "escape", "names", "null_padding", "quote", "skip", "skip_empty_rows", "skip_totals"].contains(
+            $0.names[0]
+        )
     }
 
     private static let backslash = UInt8(ascii: "\\")
@@ -18,14 +20,12 @@ struct CopyText: Sendable {
 
     /// Whether the files have a header, or nil if a first line is skipped only if it has the names of the columns.
     let hasHeader: Bool?
-    let isDetected: Bool
 
     init(_ options: FormatOptions, names: [String]) throws(QueryError) {
         self.names = names
         self.separator = options.character("delim") ?? UInt8(ascii: "\t")
         self.nulls = NullTexts(options.texts("nullstr") ?? ["\\N"])
         self.hasHeader = options.flag("header") ?? (options.isFormatGiven ? false : nil)
-        self.isDetected = !options.isFormatGiven
         guard !"\\.abcdefghijklmnopqrstuvwxyz0123456789".utf8.contains(self.separator) else {
             let message = "the delimiter of the text format must not be a backslash, a point, a letter or a digit"
             throw QueryError("option-value", message)
@@ -101,10 +101,6 @@ struct CopyText: Sendable {
         cells.count == 1 && cells[0].equals(Columns.Bytes("\\."))
     }
 
-    static func isQuoted(_ cell: Columns.Bytes) -> Bool {
-        cell.count > 1 && cell[0] == 0x22 && cell[cell.count - 1] == 0x22
-    }
-
     /// Returns the position after a byte order mark.
     static func start(of text: Columns.Bytes) -> Int {
         text[0..<min(text.count, 3)].equals([0xEF, 0xBB, 0xBF]) ? 3 : 0
@@ -141,14 +137,14 @@ extension CopyText {
         guard let found = try syntax.evidence(in: window) else {
             let cells = window.bytes.array.prefix(CSVLayout.headBytes).split { ",;|\t\r\n".utf8.contains($0) }
             if options.texts("nullstr") == nil, cells.contains(where: { $0.elementsEqual("\\N".utf8) }) {
-                let text = "'\(first.resource)' is read as CSV, in which \\N is not NULL in a text column"
-                input.warnings.report(text + "; add NULL '\\N' or FORMAT csv", about: "format")
+                let message: String = "cannot read '\(first.resource)': it is CSV, in which \\N could be NULL or text"
+                throw QueryError("ambiguous-input", message, help: "add NULL '\\N' or FORMAT csv")
             }
             return false
         }
         let isNamedCSV = FormatCatalog.formatName(ofPath: first.resource) != nil
         var settings = try CSVFormat.settings(options)
-        (settings.declared, settings.followsPostgres) = (fields, !isNamedCSV)
+        (settings.declared, settings.prefersData) = (fields, !isNamedCSV)
         let csv = try? CSVFile(window, resource: first.resource, settings: settings)
         let hasHeader = csv?.hasHeader == true
         // Only CSV matches columns by name, and detects a header with other names.
@@ -160,19 +156,15 @@ extension CopyText {
         if !needsCSV, !found.hasStrayBackslash || found.hasNull,
             found.hasNull ? !(isNamedCSV && found.hasQuotes) : !hintsAtCSV
         {
-            if !hasHeader { csv?.reportDoubts(to: input.warnings) }
-            if found.hasEscapes, !found.hasNull, syntax.separator != UInt8(ascii: "\t") || hasHeader {
-                let text = "'\(first.resource)' is read in PostgreSQL's text format, which decodes its backslashes"
-                input.warnings.report(text + "; add FORMAT csv or FORMAT text", about: "format")
-            }
             return true
         }
-        if found.hasNull || found.hasEscapes
-            || !hasHeader && (found.hasQuotes || found.hasStrayBackslash || !window.isAtEnd || files.count > 1)
-        {
-            let text =
-                "'\(first.resource)' is read as CSV, but PostgreSQL would keep its quotes and decode its backslashes"
-            input.warnings.report(text + "; add FORMAT csv or FORMAT text", about: "format")
+        if found.hasNull || found.hasEscapes || !hasHeader && (found.hasQuotes || found.hasStrayBackslash) {
+            throw QueryError(
+                "ambiguous-input",
+                "cannot read '\(first.resource)': it looks like CSV, but PostgreSQL would keep its quotes and decode its "
+                    + "backslashes",
+                help: "add FORMAT csv or FORMAT text"
+            )
         }
         return false
     }

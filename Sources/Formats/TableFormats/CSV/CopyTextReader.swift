@@ -19,6 +19,9 @@ final class CopyTextReader: CellReader {
     private var offsets: [Int64] = []
     private(set) var rejectedCount: Int64 = 0
 
+    /// `COPY` has no dead letters, so no record is kept.
+    var rejections: [Rejection] = []
+
     init(_ input: TableInput, syntax: CopyText, request: CellRequest) {
         (self.input, self.syntax, self.request) = (input, syntax, request)
         self.window = TextWindow(blockBytes: request.blockBytes)
@@ -29,6 +32,8 @@ final class CopyTextReader: CellReader {
     var consumedBytes: Int64 { self.window.consumedBytes }
 
     func offset(ofRow row: Int) -> Int64 { self.offsets[row] }
+
+    func record(ofRow row: Int) -> [UInt8] { [] }
 
     func cells(_ position: Int, rows: Selection?) -> Column {
         rows.map(self.columns[position].gathered) ?? self.columns[position]
@@ -58,7 +63,6 @@ final class CopyTextReader: CellReader {
         let (window, places) = (self.window, self.request.columns)
         let capacity = max(1, min(ColumnBatch.rowLimit, (1 << 18) / max(1, places.count)))
         var columns = places.map { _ in CellColumn(capacity: capacity) }
-        var hasQuotes = false
         self.offsets.removeAll(keepingCapacity: true)
         while self.offsets.count < capacity, self.resource != nil,
             let end = self.syntax.split(window.bytes, from: window.index, isAtEnd: window.isAtEnd, into: &self.record)
@@ -67,7 +71,6 @@ final class CopyTextReader: CellReader {
             guard try self.isRow(endingAt: end, in: resource) else { continue }
             for position in places.indices {
                 let cell = self.record[places[position]]
-                hasQuotes = hasQuotes || CopyText.isQuoted(cell)
                 if self.syntax.nulls.contains(cell) {
                     columns[position].setNull(self.offsets.count)
                 } else {
@@ -78,9 +81,6 @@ final class CopyTextReader: CellReader {
             self.offsets.append(window.offset)
         }
         self.columns = columns.map { $0.finish(count: self.offsets.count, owners: [window.buffer]) }
-        guard hasQuotes, self.syntax.isDetected else { return }
-        let text = "'\(resource)' is read in PostgreSQL's text format, which keeps its quotes"
-        self.input.warnings.report(text + "; add FORMAT text or FORMAT csv", about: "format")
     }
 
     private func isRow(endingAt end: Int, in resource: String) throws(QueryError) -> Bool {

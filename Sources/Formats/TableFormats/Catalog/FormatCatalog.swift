@@ -241,6 +241,8 @@ package struct FormatCatalog: TableResolver, Sendable {
             for: "reading \(isCopyText ? formatName : format.names[0])"
         )
         options.formatName = formatName
+        let declared: [Field] = reference.hasStoredFields ? [] : reference.fields ?? []
+        options.rounding = AcceptedRounding(declared: declared + reference.fieldTypes)
         (options.isPostgresCopy, options.isFormatGiven) = (reference.isPostgresCopy, reference.format != nil)
         options.isForPrograms = !reference.isOfFiles && self.connector(of: reference).traits.resource != .console
         let source =

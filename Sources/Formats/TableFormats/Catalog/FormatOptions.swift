@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import SQLBinder
+internal import TableKit
 
 /// An option for a file format or for the files themselves.
 struct FormatOption: Sendable {
@@ -77,6 +78,9 @@ struct FormatOptions: Sendable {
 
     /// The given columns whose types come from a sample of messages.
     var inferredNames: Set<String> = []
+
+    /// The columns of typed files whose values may be rounded.
+    var rounding = AcceptedRounding()
 
     /// Validates options.
     ///

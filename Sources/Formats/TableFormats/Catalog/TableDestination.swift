@@ -87,9 +87,9 @@ extension FormatCatalog {
         if reference.isOfFiles {
             let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
             sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix, partitioning)
-            self.warnOfOtherColumns(
+            try self.checkColumns(
                 partitioning?.stored.map { fields[$0] } ?? fields,
-                in: reference,
+                appendedTo: reference,
                 format: format.names[0]
             )
         } else {

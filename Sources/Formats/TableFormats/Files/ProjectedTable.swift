@@ -175,6 +175,12 @@ extension ProjectedTable: InferredTable {
     }
 }
 
+extension ProjectedTable: RejectingTable {
+    func makeRejectionReader() throws(QueryError) -> (any RejectionReader)? {
+        try (self.stored as? any RejectingTable)?.makeRejectionReader()
+    }
+}
+
 private final class ProjectedReader: TableReader {
     private let table: ProjectedTable
     private let columns: [Int]

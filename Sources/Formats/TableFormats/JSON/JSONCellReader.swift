@@ -56,6 +56,10 @@ final class JSONCellReader: CellReader {
     private static let mismatchDelay = 8
     private var rowCount = 0
     private(set) var rejectedCount: Int64 = 0
+    var rejections: [Rejection] = []
+
+    /// Whether the records come from a stream, which keeps its columns.
+    private var isStreamed: Bool = false
     private(set) var seen = SeenKeys()
 
     init(_ input: TableInput, columns: [TextColumn], isDeclared: Bool, request: CellRequest) {
@@ -101,10 +105,21 @@ final class JSONCellReader: CellReader {
             else { continue }
             guard self.request.skipsErrors else { throw self.error(in: window.bytes[window.index..<end]) }
             self.rejectedCount += 1
+            if self.request.keepsRejections {
+                let line: Columns.Bytes = window.bytes[window.index..<end]
+                let bytes: [UInt8] = line.engineBytes.withoutLineEnd(UInt8(ascii: "\n")).array
+                self.rejections.append(Rejection(offset: window.offset, bytes: bytes, reason: self.problem(in: line)))
+            }
             window.index = end
+            if !self.rejections.isEmpty { return 0 }
         }
         // Files are checked when they are sampled.
         for column in self.request.columns where !self.input.isFiles {
+            if self.request.usedColumns.contains(column), !self.request.isSampling,
+                let text = self.seen.misspelling(of: self.keys[column], in: "of '\(self.resource)'")
+            {
+                throw QueryError("ambiguous-input", text)
+            }
             guard let warning = self.seen.warning(about: self.keys[column], in: "of '\(self.resource)'") else {
                 continue
             }
@@ -236,7 +251,7 @@ final class JSONCellReader: CellReader {
         }
         let help = "set sample_size => -1 to sample all records, or list the fields to read in the option 'columns'"
         let place = { self.input.location(of: self.offset(ofRow: row), in: self.resource) }
-        guard self.request.skipsErrors else {
+        guard self.isStreamed else {
             throw QueryError("unknown-field", "cannot read \(place()): \(problem)", help: help)
         }
         self.input.warnings.report("\(place()): \(problem); \(help)", about: "unknown field")
@@ -320,11 +335,18 @@ final class JSONCellReader: CellReader {
     }
 
     func offset(ofRow row: Int) -> Int64 { self.window.position + Int64(self.starts.cells(Int32.self)[row]) }
+
+    func record(ofRow row: Int) -> [UInt8] {
+        let (text, start) = (self.window.bytes, Int(self.starts.cells(Int32.self)[row]))
+        let line: Columns.Bytes = text[start..<(text.firstNewline(from: start) ?? text.count)]
+        return line.engineBytes.withoutLineEnd(UInt8(ascii: "\n")).array
+    }
 }
 
 extension JSONCellReader: RecordCellReader {
     func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection {
         let window = self.window
+        self.isStreamed = true
         window.load(text)
         window.index = text.start(of: next)
         if window.bytes.word(at: window.index) & 0xFF_FFFF == 0xBF_BBEF { window.index += 3 }

@@ -37,6 +37,7 @@ struct JSONFormat: TableFormat {
             schema.columns[index].isInferred = true
         }
         schema.write(to: &description)
+        schema.writeReadings(to: &description)
         return Self.table(input, schema: schema, options: cellOptions)
     }
 
@@ -45,7 +46,8 @@ struct JSONFormat: TableFormat {
         options: FormatOptions,
         from description: inout MessageReader
     ) throws(QueryError) -> any Table {
-        let schema = try description.described(TextSchema.init(from:))
+        var schema = try description.described(TextSchema.init(from:))
+        try description.described { reader throws(MessageError) in try schema.readReadings(from: &reader) }
         return Self.table(input, schema: schema, options: try options.cellOptions(isLoose: false))
     }
 
@@ -69,12 +71,17 @@ struct JSONFormat: TableFormat {
         let request = CellRequest(columns: Array(schema.columns.indices), skipsErrors: true, isSampling: true)
         let reader = JSONCellReader(input, columns: schema.columns, isDeclared: isDeclared, request: request)
         var evidence: [JSONEvidence] = []
+        var dates: [Int: TextEvidence] = [:]
+        for (index, column) in schema.columns.enumerated() where column.needsPattern(cellOptions) {
+            dates[index] = TextEvidence()
+        }
         var sample = try TextSample(
             of: input,
             rowCount: isDeclared ? TextSample.statisticsRowCount : options.sampleRowCount,
             reader: reader,
             columnCount: { reader.keys.count },
             visit: { piece throws(QueryError) in
+                for index in dates.keys { try dates[index]?.add(piece.batch.columns[index], isLoose: false) }
                 for (index, values) in piece.batch.columns.enumerated() where !isDeclared {
                     if index == evidence.count { evidence.append(JSONEvidence()) }
                     try evidence[index].add(values, reader: reader, options: cellOptions)
@@ -88,30 +95,29 @@ struct JSONFormat: TableFormat {
                 schema.inference.missingColumns =
                     "the columns of '\(input.summary)' come from a sample; set sample_size => -1 to examine all records"
             }
-            let types = try declared.types(of: schema.columns.map(\.field.name))
-            for (index, type) in types.enumerated() {
-                if type == nil, options.flag("all_varchar") != true { evidence[index].explain(index, in: &schema) }
-                let inferred = options.flag("all_varchar") == true ? SQLType.text : evidence[index].type
-                schema.columns[index].field.type = type ?? inferred
-                schema.columns[index].isInferred = type == nil
-                if type == nil, inferred == .json { schema.columns[index].field.nested = evidence[index].nestedType }
-                if type == nil, inferred == .json, !sample.isComplete, evidence[index].hasOnlyEmptyLists {
-                    schema.columns[index].doubt =
-                        "the lists in the column '\(reader.keys[index])' are empty in the sample, so their elements are "
-                        + "read as JSON; declare the column's type, or set sample_size => -1"
+            for (index, type) in try declared.types(of: schema.columns.map(\.field.name)).enumerated() {
+                let isText: Bool = type == nil && options.flag("all_varchar") == true
+                (schema.columns[index].field.type, schema.columns[index].isInferred) = (type ?? .text, type == nil)
+                if type == nil, !isText {
+                    evidence[index].infer(index, in: &schema, input, isComplete: sample.isComplete)
                 }
+                if schema.columns[index].needsPattern(cellOptions) { dates[index] = evidence[index].strings }
             }
             sample.rewrite { index, values in
                 schema.columns[index].field.type == .json ? values : reader.contents(of: values)
             }
         }
-        for (index, column) in schema.columns.enumerated() where isDeclared {
-            schema.columns[index].doubt = reader.seen.warning(
-                about: column.key,
-                in: "in a sample of '\(input.summary)'"
-            )
-        }
+        for (index, found) in dates where input.isFiles { found.applyPattern(to: &schema.columns[index]) }
+        if isDeclared { Self.noteMissingKeys(reader.seen, in: &schema, of: input) }
         schema.statistics = try sample.statistics(of: input, columns: schema.columns, options: cellOptions)
+    }
+
+    private static func noteMissingKeys(_ seen: SeenKeys, in schema: inout TextSchema, of input: TableInput) {
+        for (index, column) in schema.columns.enumerated() {
+            let records: String = "in a sample of '\(input.summary)'"
+            schema.columns[index].refusal = seen.misspelling(of: column.key, in: records)
+            schema.columns[index].warning = seen.warning(about: column.key, in: records)
+        }
     }
 
     /// Explains why no columns were found, by returning the error for the first malformed record or, failing that, for
@@ -143,7 +149,7 @@ struct JSONFormat: TableFormat {
 /// The kinds of values seen in a sample of one JSON field.
 private struct JSONEvidence {
     private var (hasStrings, hasNumbers, hasBooleans, hasContainers) = (false, false, false, false)
-    private var strings = TextEvidence()
+    private(set) var strings = TextEvidence()
 
     /// The first string, and the first value of another kind.
     private var examples: (string: String?, other: String?)
@@ -164,12 +170,21 @@ private struct JSONEvidence {
         }
     }
 
-    /// Records why a column has no more specific type.
-    func explain(_ index: Int, in schema: inout TextSchema) {
+    /// Sets the type of a column, and records why it is not more specific.
+    func infer(_ index: Int, in schema: inout TextSchema, _ input: TableInput, isComplete: Bool) {
         let name = schema.columns[index].field.name
-        if self.type == .text {
+        schema.columns[index].field.type = self.type
+        // The columns of messages are declared from their sample, and a declaration has no pattern.
+        if input.isFiles { self.strings.applyPattern(to: &schema.columns[index]) }
+        if self.type == .json { schema.columns[index].field.nested = self.nestedType }
+        if self.type == .json, !isComplete, self.hasOnlyEmptyLists {
+            schema.columns[index].warning =
+                "the lists in the column '\(schema.columns[index].key)' are empty in the sample, so their elements are "
+                + "read as JSON; declare the column's type, or set sample_size => -1"
+        }
+        if schema.columns[index].field.type == .text {
             let doubt = self.strings.doubt(about: name)
-            schema.columns[index].doubt = doubt
+            if doubt != nil { schema.inference.unordered.insert(name.lowercased()) }
             schema.inference.reasons[name.lowercased()] = doubt ?? self.strings.reason(about: name, isJSON: true)
         } else if let string = self.examples.string, let other = self.examples.other {
             schema.inference.reasons[name.lowercased()] =

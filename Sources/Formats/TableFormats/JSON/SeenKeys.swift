@@ -27,6 +27,12 @@ package struct SeenKeys {
     /// Lists keys that belong to no column, including those that resemble the missing columns.
     package func examples(missing: [String]) -> String { MissingField.examples(self.others, missing: missing) }
 
+    /// Returns an error message if no record has had the column, but some had an undeclared key with nearly its name.
+    package func misspelling(of column: String, in records: String) -> String? {
+        guard self.lacks(column), let key = MissingField.respelling(of: column, among: self.others) else { return nil }
+        return "no record \(records) has the field \(column); did you mean \(key)? If they differ, declare both columns"
+    }
+
     /// Returns a warning if no record has had the column.
     ///
     /// `records` describes the records that were read.

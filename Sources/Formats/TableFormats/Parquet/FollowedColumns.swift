@@ -6,13 +6,17 @@ internal import WireFormat
 /// The columns that a SQL stream reads from followed Parquet files, which may be decoded on another node.
 package struct FollowedColumns {
     /// All columns of the table, and the indices of those that the query reads.
-    private let fields: [Field]
+    let fields: [Field]
     let read: [Int]
 
     /// Whether folder names such as `day=2024-03-05` supply the columns that a file lacks.
     private let readsFolders: Bool
 
-    package init(_ fields: [Field], read: [Int], readsFolders: Bool) {
+    /// Whether a missing column is NULL even if the file has another one in its place.
+    private let unitesByName: Bool
+
+    package init(_ fields: [Field], read: [Int], readsFolders: Bool, unitesByName: Bool) {
+        self.unitesByName = unitesByName
         (self.fields, self.read, self.readsFolders) = (fields, read, readsFolders)
     }
 
@@ -22,6 +26,7 @@ package struct FollowedColumns {
         writer.write(self.fields) { field, writer in field.write(to: &writer) }
         writer.write(self.read) { index, writer in writer.write(UInt32(index)) }
         writer.write(self.readsFolders)
+        if self.unitesByName { writer.write(true) }
         return writer.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
@@ -35,7 +40,12 @@ package struct FollowedColumns {
             let fields = try reader.readArray(Field.init(from:))
             let read = try reader.readArray { reader throws(MessageError) in Int(try reader.read(UInt32.self)) }
             let readsFolders = try reader.readFlag()
-            return FollowedColumns(fields, read: read.filter(fields.indices.contains), readsFolders: readsFolders)
+            return FollowedColumns(
+                fields,
+                read: read.filter(fields.indices.contains),
+                readsFolders: readsFolders,
+                unitesByName: reader.count > 0 ? try reader.readFlag() : false
+            )
         }
     }
 
@@ -61,7 +71,14 @@ package struct FollowedColumns {
                 guard field.isNullable else {
                     throw QueryError("unknown-column", problem + ", which is declared NOT NULL", help: help)
                 }
-                decoding.warn(problem + ", so the column is NULL in this and any similar file; \(help)", field.name)
+                guard !self.unitesByName, let other = names.indices.first(where: { !places.contains($0) }) else {
+                    continue
+                }
+                throw QueryError(
+                    "unknown-column",
+                    "\(problem), but has the undeclared column '\(names[other])'",
+                    help: "if the column was renamed, declare both names; set union_by_name = true to read it as NULL"
+                )
             }
         }
         return ProjectedTable(stored, fields: self.fields, origins: origins, source: source, remoteFiles: [])

@@ -37,10 +37,13 @@ package final class FollowedParquet: DecodedFile {
         let columns = try decoding.options[FileDecoding.columnsOption].map { text throws(QueryError) in
             try FollowedColumns(text)
         }
+        let options = decoding.options.mapValues(SettingValue.string)
+        let call = ConnectorSettings(name: StandardConnector.fileSource, arguments: [], options: options)
         let stored = try ParquetTable(
             files: [path],
             summary: path,
             readsNestedAsJSON: columns == nil,
+            rounding: columns.map { AcceptedRounding(declared: $0.fields) } ?? AcceptedRounding(call),
             open: ParquetFormat.opener(source),
             warn: columns == nil ? { @Sendable _, _ in } : decoding.warn
         )
@@ -58,8 +61,6 @@ package final class FollowedParquet: DecodedFile {
             self.lines = nil
             return
         }
-        let options = decoding.options.mapValues(SettingValue.string)
-        let call = ConnectorSettings(name: StandardConnector.fileSource, arguments: [], options: options)
         self.lines = RecordLines(stored.fields, call)
         // The text without a path identifies the column in every file.
         for time in stored.integerTimes(in: path, for: request) {

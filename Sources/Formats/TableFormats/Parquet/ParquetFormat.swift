@@ -34,6 +34,7 @@ struct ParquetFormat: TableFormat {
                 summary: input.summary,
                 readsConflictsAsText: options.flag("union_by_name") == true,
                 isSampled: isSampled,
+                rounding: options.rounding,
                 open: opener,
                 warn: Self.warn(input)
             )
@@ -87,6 +88,7 @@ struct ParquetFormat: TableFormat {
                 fields: fields,
                 statistics: statistics,
                 readsConflictsAsText: options.flag("union_by_name") == true,
+                rounding: options.rounding,
                 open: opener,
                 warn: Self.warn(input)
             )
@@ -95,7 +97,13 @@ struct ParquetFormat: TableFormat {
 
     func openRecords(_ path: String, of source: any FileSource, options: FormatOptions) throws(QueryError) -> any Table
     {
-        try ParquetTable(files: [path], summary: path, readsNestedAsJSON: true, open: Self.opener(source))
+        try ParquetTable(
+            files: [path],
+            summary: path,
+            readsNestedAsJSON: true,
+            rounding: options.rounding,
+            open: Self.opener(source)
+        )
     }
 
     private static func warn(_ input: TableInput) -> ParquetTable.Warn {

@@ -30,9 +30,8 @@ package final class TextRecordDecoder {
     package init?(_ table: any Table, fields: [Int], checksAllFields: Bool, hasEpochDates: Bool = false) {
         guard let table = table as? TextTable else { return nil }
         let checked = fields + table.fields.indices.filter { checksAllFields && !fields.contains($0) }
-        guard
-            let cells = table.makeCellReader(CellRequest(columns: checked, skipsErrors: true)) as? any RecordCellReader
-        else { return nil }
+        let request = CellRequest(columns: checked, skipsErrors: true, usedCount: fields.count)
+        guard let cells = table.makeCellReader(request) as? any RecordCellReader else { return nil }
         var options = table.options
         options.hasEpochDates = hasEpochDates
         self.columns = checked.map { table.schema.columns[$0] }
@@ -50,6 +49,7 @@ package final class TextRecordDecoder {
     /// Detects the layout of a CSV file, and returns the position of its first record.
     package func adoptLayout(of split: Split) throws(QueryError) -> Int64 {
         defer { self.resetConverters() }
+        for column in self.columns.prefix(self.outputCount) { try column.checkIsUnambiguous() }
         return try (self.cells as? CSVCellReader)?.adoptLayout(of: split) ?? 0
     }
 
@@ -108,6 +108,10 @@ package final class TextRecordDecoder {
 }
 
 extension TextColumn {
+    func checkIsUnambiguous() throws(QueryError) {
+        if let refusal = self.refusal { throw QueryError("ambiguous-input", refusal) }
+    }
+
     /// Returns the reason why a cell is invalid.
     func problem(with text: Bytes) -> String {
         let name = self.field.name

@@ -18,8 +18,14 @@ struct TextColumn: Sendable {
     /// The number format for each field separator that was sampled.
     var styles: [UInt8: CSVNumberStyle] = [:]
 
-    /// A warning about the inferred type, for queries that read the column.
-    var doubt: String?
+    /// The pattern that is the only one to fit the sampled dates or timestamps, if they are not in ISO form.
+    var pattern: String?
+
+    /// A warning for queries that read the column.
+    var warning: String?
+
+    /// The error for queries that read the column, if its values have two readings.
+    var refusal: String?
 }
 
 /// The options that affect how the cells of all columns are converted.
@@ -67,7 +73,8 @@ struct CellConverter {
         self.options = options
         self.style = options.decimalSeparator.map { CSVNumberStyle(decimal: $0) } ?? column.styles[separator] ?? .plain
         let isTimestamp = type == .timestamp || type == .timestamptz
-        self.format = type == .date ? options.dateFormat : isTimestamp ? options.timestampFormat : nil
+        let given: DateFormat? = type == .date ? options.dateFormat : isTimestamp ? options.timestampFormat : nil
+        self.format = column.pattern.flatMap { try? DateFormat.option("dateformat", $0) } ?? given
         self.needsCleaning = self.format != nil || type.isNumeric && (self.style == .comma || self.style == .unclear)
     }
 

@@ -14,6 +14,14 @@ protocol CellReader: AnyObject {
     /// Returns the file offset of a record in the current batch.
     func offset(ofRow row: Int) -> Int64
 
+    /// Returns the text of a record in the current batch, without its line terminator.
+    func record(ofRow row: Int) -> [UInt8]
+
+    /// The skipped records that the caller has not removed yet, if the request keeps them.
+    ///
+    /// While there are any, ``advance()`` may return 0 before the end of the split.
+    var rejections: [Rejection] { get set }
+
     /// The file offset after the current batch.
     var offset: Int64 { get }
 
@@ -23,6 +31,13 @@ protocol CellReader: AnyObject {
     var rejectedCount: Int64 { get }
 }
 
+/// A malformed record that a reader has skipped.
+struct Rejection {
+    let offset: Int64
+    let bytes: [UInt8]
+    let reason: String
+}
+
 /// The settings for a ``CellReader``.
 struct CellRequest {
     /// The indexes of the columns to read.
@@ -30,6 +45,13 @@ struct CellRequest {
 
     /// Whether malformed records are skipped and counted.
     var skipsErrors: Bool
+
+    /// Whether the skipped records are kept, to be written as dead letters.
+    var keepsRejections: Bool = false
+
+    /// The number of ``columns`` that the query uses, if the others are read only to find malformed records.
+    var usedCount: Int?
+    var usedColumns: ArraySlice<Int> { self.columns.prefix(self.usedCount ?? .max) }
 
     /// Whether to report fields that are not in the table's schema, because the query may have selected all columns.
     var reportsUnknownFields = false

@@ -2,7 +2,7 @@ internal import Columns
 internal import Engine
 internal import SQLBinder
 
-/// The sampled cells that explain why a column is read as text.
+/// The sampled cells that show how the dates of a column are spelled, or that explain why it is read as text.
 struct TextEvidence {
     /// A pattern in which the column's dates may be written.
     private struct Spelling {
@@ -36,7 +36,7 @@ struct TextEvidence {
         guard
             self.valueCount < Self.probeCount || self.firstWord == nil || self.dateCount > 0 || !self.spellings.isEmpty
         else { return }
-        let texts = cells.texts
+        let (texts, uncheckedCount) = (cells.texts, self.valueCount)
         for row in 0..<cells.count where texts[row].count > 0 {
             let text = texts.bytes(at: row).withoutBlanks
             guard text.count > 0 else { continue }
@@ -52,14 +52,16 @@ struct TextEvidence {
             if isWord, self.firstWord == nil { self.firstWord = text.excerpt }
             if self.valueCount <= Self.probeCount, self.spellings.isEmpty, text.count <= Self.dateBytesLimit {
                 self.spelled = text.string
-                self.spellings = Self.patterns(of: self.spelled).map { Spelling(pattern: $0) }
+                self.spellings = Self.patterns(of: self.spelled).map {
+                    Spelling(pattern: $0, mismatchCount: uncheckedCount)
+                }
             }
         }
         for index in self.spellings.indices { try self.check(index, cells, isLoose: isLoose) }
         self.spellings.removeAll { [count = self.valueCount] in count > Self.probeCount && $0.mismatchCount >= count }
     }
 
-    /// Counts the cells that the option would reject, so that the advice is known to work for the others.
+    /// Counts the cells that the option would reject, so that the pattern is known to work for the others.
     private mutating func check(_ index: Int, _ cells: Column, isLoose: Bool) throws(QueryError) {
         let spelling = self.spellings[index]
         let given = [spelling.option: TableOption(.text(spelling.pattern))]
@@ -72,7 +74,16 @@ struct TextEvidence {
             spelling.firstMismatch ?? rows.first.map { cells.texts.bytes(at: $0).excerpt }
     }
 
-    /// Returns a warning if at least half of the values are dates.
+    /// Gives a column the pattern that alone fits all values, and the corresponding type unless it has been declared.
+    func applyPattern(to column: inout TextColumn) {
+        let fitting: [Spelling] = self.spellings.filter { $0.mismatchCount == 0 }
+        guard fitting.count == 1, self.dateCount == 0 else { return }
+        let type: SQLType = fitting[0].hasTime ? .timestamp : .date
+        if column.isInferred, column.field.type == .text { column.field.type = type }
+        if column.field.type == type { column.pattern = fitting[0].pattern }
+    }
+
+    /// Returns why the column is text although at least half of its values are dates.
     func doubt(about name: String) -> String? {
         let start = "the column '\(name)' is read as text, because "
         let fewest = self.spellings.map(\.mismatchCount).min()
@@ -86,7 +97,7 @@ struct TextEvidence {
         let ambiguity = best.count > 1 ? " (the sample does not show which order is right)" : ""
         let mismatch = spelling.firstMismatch.map { " and correct '\($0)', which does not match it" } ?? ""
         return start
-            + "dates such as '\(self.spelled)' are not in ISO form, so it is not compared or sorted by date; set "
+            + "dates such as '\(self.spelled)' do not fit exactly one pattern; set "
             + "\(spelling.option) => \(patterns)\(ambiguity)\(mismatch), or keep the text with types => {'\(name)': 'TEXT'}"
     }
 
@@ -137,6 +148,15 @@ struct TextEvidence {
             pattern += gap + field
         }
         return pattern + (gaps.last ?? "")
+    }
+}
+
+extension TextColumn {
+    /// Whether the column is declared as a date or a timestamp, whose spelling no option or setting determines.
+    func needsPattern(_ options: CellOptions) -> Bool {
+        guard !self.isInferred, !options.hasWrittenDates else { return false }
+        return self.field.type == .date && options.dateFormat == nil
+            || self.field.type == .timestamp && options.timestampFormat == nil
     }
 }
 

@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import Engine
 internal import SQLBinder
+internal import TableKit
 internal import WireFormat
 
 /// The columns and statistics of a text table, which are either derived from a sample or read from a serialised
@@ -13,6 +14,9 @@ struct TextSchema: Sendable {
     /// Whether the user listed the columns, in which case other fields are deliberately ignored.
     var isDeclared: Bool
     var inference = InferenceNotes()
+
+    /// The columns of the sampled CSV files, unless they are united by name.
+    var columnSets = ColumnSets()
 
     private static let styles: [CSVNumberStyle] = [.plain, .point, .comma, .unclear]
 
@@ -28,6 +32,28 @@ struct TextSchema: Sendable {
         }
         self.statistics.write(to: &writer)
         writer.write(self.isDeclared)
+    }
+
+    /// Writes the parts that come last in a description, where earlier versions ignore them.
+    func writeReadings(to writer: inout MessageWriter) {
+        for text in self.columns.flatMap({ [$0.pattern, $0.refusal] }) {
+            writer.write(text) { text, writer in writer.write(text) }
+        }
+        writer.write(self.columnSets.sets) { set, writer in
+            writer.write(set.sorted()) { name, writer in writer.write(name) }
+        }
+    }
+
+    mutating func readReadings(from reader: inout MessageReader) throws(MessageError) {
+        guard reader.count > 0 else { return }
+        let text = { (reader: inout MessageReader) throws(MessageError) -> String in try reader.readText() }
+        for index in self.columns.indices {
+            self.columns[index].pattern = try reader.readOptional(text)
+            self.columns[index].refusal = try reader.readOptional(text)
+        }
+        for names in try reader.readArray({ reader throws(MessageError) in try reader.readArray(text) }) {
+            self.columnSets.add(names)
+        }
     }
 }
 
@@ -65,7 +91,7 @@ extension TextSchema {
 /// A table of CSV or JSON records.
 final class TextTable: Table {
     let fields: [Field]
-    fileprivate let input: TableInput
+    let input: TableInput
     let schema: TextSchema
     let options: CellOptions
     let makeCellReader: @Sendable (CellRequest) -> any CellReader
@@ -90,8 +116,9 @@ final class TextTable: Table {
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         for column in request.columns {
-            guard let doubt = self.schema.columns[column].doubt else { continue }
-            self.input.warnings.report(doubt, about: "column \(column)")
+            try self.schema.columns[column].checkIsUnambiguous()
+            guard let warning = self.schema.columns[column].warning else { continue }
+            self.input.warnings.report(warning, about: "column \(column)")
         }
         let splits =
             if let bytes = request.splitBytes { try self.input.splits(ofBytes: bytes) } else { try self.input.splits() }
@@ -109,6 +136,7 @@ final class TextTable: Table {
     func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
         var cells = CellRequest(columns: request.columns, skipsErrors: self.input.skipsErrors)
         cells.reportsUnknownFields = !self.schema.isDeclared && request.columns.count == self.fields.count
+        cells.usedCount = request.columns.count
         // All columns are checked, so that the set of skipped records does not depend on the query.
         if cells.skipsErrors { cells.columns += self.fields.indices.filter { !request.columns.contains($0) } }
         return TextTableReader(self, columns: cells.columns, cells: self.makeCellReader(cells))

@@ -31,6 +31,9 @@ struct TypedRecordSource: CapableSource {
     /// A cache of the most recently opened table, shared by its splits.
     private final class Cache: Sendable {
         let entry = Mutex<(path: String, table: any Table)?>(nil)
+
+        /// The columns of all files, which are collected only if one of them lacks a required field.
+        let columnSets = Mutex<ColumnSets?>(nil)
     }
 
     /// The number of low bits in a position that hold the record's offset within its block.
@@ -179,6 +182,32 @@ struct TypedRecordSource: CapableSource {
         throw ConnectorError(.user, retry: .never, message)
     }
 
+    /// Throws if a file lacks a field that the job reads without a default, and has another in its place.
+    private func checkRenamedFields(in table: any Table, of split: Split) throws(ConnectorError) {
+        let names: [String] = table.fields.map(\.name)
+        let present: [String] = names + (self.place(of: split)?.fieldNames ?? [])
+        let missing: [String] = self.required.filter { !present.contains($0) }
+        guard !missing.isEmpty, self.call.boolean("union-by-name") != true, let files = self.files else { return }
+        do throws(QueryError) {
+            let sets: ColumnSets = try self.cache.columnSets.withLock { known throws(QueryError) in
+                if let known { return known }
+                let all: [Split]
+                do throws(ConnectorError) {
+                    all = try files.enumerateSplits(framing: .whole(lengthLimit: .max), targetBytes: .max)
+                } catch {
+                    throw QueryError(error)
+                }
+                var sets = ColumnSets()
+                for file in all where file.weightBytes > 0 { sets.add(try self.open(file.resource).fields.map(\.name)) }
+                known = sets
+                return sets
+            }
+            try sets.check(names, of: split.resource, used: missing, option: ":union-by-name true")
+        } catch {
+            throw ConnectorError(error)
+        }
+    }
+
     private func table(_ resource: String) throws(ConnectorError) -> any Table {
         let path = self.files == nil ? "" : resource
         if let entry = self.cache.entry.withLock({ $0 }), entry.path == path { return entry.table }
@@ -241,6 +270,7 @@ struct TypedRecordSource: CapableSource {
                 resumedPosition: split.resumedPosition
             )
         }
+        try self.checkRenamedFields(in: table, of: split)
         let runs = try self.runs(of: table)
         for time in (table as? ParquetTable)?.integerTimes(in: split.resource, for: self.request(for: table)) ?? [] {
             self.losses.report(time.recordWarning(source: self.summary))

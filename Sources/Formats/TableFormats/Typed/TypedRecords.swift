@@ -19,12 +19,13 @@ package enum TypedRecords {
         }
         guard let format = Self.format(of: call), let files = source.capabilities.files else { return source }
         return try Self.checking(call) { () throws(QueryError) in
-            let options = try FormatOptions(
+            var options = try FormatOptions(
                 call.options(in: format.readOptions),
                 known: format.readOptions,
                 for: "reading"
             )
-            return TypedRecordSource(files, call: call) { path throws(QueryError) in
+            options.rounding = AcceptedRounding(call)
+            return TypedRecordSource(files, call: call) { [options] path throws(QueryError) in
                 try format.openRecords(path, of: files, options: options)
             }
         }

@@ -15,6 +15,9 @@ package struct DecodeRequest: Sendable {
     /// Whether the other fields must be valid too, so that all queries skip the same messages.
     package var checksAllFields = false
 
+    /// The fields in which a value that their type would round, such as a time with nanoseconds, is an error.
+    package var exactNames: Set<String> = []
+
     package init(fields: [Field], columns: [Int]) {
         self.fields = fields
         self.columns = columns

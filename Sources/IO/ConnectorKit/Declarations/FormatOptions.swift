@@ -38,6 +38,7 @@ extension OptionDeclaration {
         OptionDeclaration("separator", .separator),
         OptionDeclaration("short-rows", .boolean),
         OptionDeclaration("skip", .integer(0...1_000, noun: "a number of lines, at most 1000")),
+        OptionDeclaration("skip-totals", .boolean),
         OptionDeclaration(
             "types",
             .either([.word(["infer"]), .map(example: "{:price 'float}", check: Self.typeProblem)])

@@ -19,7 +19,7 @@ package struct CSVDialect: Hashable, Sendable {
 
     /// Whether fields may be enclosed in quotes.
     ///
-    /// If nil, quoting is enabled, and a warning is issued if that appears to be wrong for the data.
+    /// If nil, quoting is enabled, and a quoted field whose lines could be separate records is an error.
     package var quotes: Bool?
 
     /// Whether text that a spreadsheet would evaluate as a formula is written with an apostrophe, and read without it.
@@ -33,6 +33,11 @@ package struct CSVDialect: Hashable, Sendable {
 
     /// Whether fields may be missing at the end of a record.
     package var allowsShortRows = false
+
+    /// Whether lines with a label such as `Total` are skipped.
+    ///
+    /// If nil, they are records, but a last line that could be the sum of the others is an error.
+    package var skipsTotals: Bool?
 
     package var types = CSVTypes.text
 

@@ -13,6 +13,7 @@ extension JobOptionReader {
         dialect.escape = self.character("escape", of: call, allowsQuote: true)
         dialect.comment = self.character("comment", of: call)
         dialect.allowsShortRows = self.flag("short-rows", of: call)
+        dialect.skipsTotals = self.optionalFlag("skip-totals", of: call)
         dialect.quotes = self.optionalFlag("quote", of: call)
         // Messages and requests go to programs, and not to spreadsheets.
         dialect.escapesFormulas =

@@ -22,7 +22,7 @@ extension Binder {
         _ syntaxes: [ExpressionSyntax],
         as type: SQLType
     ) throws(QueryError) -> [Expression] {
-        var results = operands
+        var results = type == .text ? try operands.map(self.unquotingMixed) : operands
         for (index, operand) in operands.enumerated() where operand.type == .json && operand.kind == .call("->") {
             switch syntaxes[index].kind {
             case .column, .element:

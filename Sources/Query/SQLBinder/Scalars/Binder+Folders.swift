@@ -15,6 +15,9 @@ package struct InferenceNotes: Sendable {
     /// The lower-case names of the `TEXT` columns that come from folder names.
     package var textFolders: Set<String> = []
 
+    /// The lower-case names of the `TEXT` columns whose values are mostly numbers or dates, which have another order.
+    package var unordered: Set<String> = []
+
     /// Why the files may have further columns, or nil if all columns are known.
     package var missingColumns: String?
 

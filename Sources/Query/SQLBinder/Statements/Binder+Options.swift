@@ -28,16 +28,22 @@ extension Binder {
         return reference
     }
 
-    func warnOfOptions(copyingTo destination: TableReference, at range: Range<Int>) {
-        guard destination.connector == nil else { return }
+    /// Returns the destination of `COPY … TO` with the defaults of the dialect.
+    func destination(
+        of path: String,
+        _ options: [OptionSyntax],
+        at range: Range<Int>
+    ) throws(QueryError) -> TableReference {
+        var destination: TableReference = try self.reference(paths: [path], format: nil, options)
+        guard destination.connector == nil else { return destination }
         if self.dialect == .postgres, destination.format == "csv", destination.options["header"] == nil {
-            let message = "COPY writes a header, which PostgreSQL would omit"
-            self.warn(QueryError("copy-header", message, help: "add HEADER true or HEADER false", at: range))
+            destination.options["header"] = TableOption(.text("false"))
         }
-        if destination.fields != nil || !destination.fieldTypes.isEmpty {
-            let message = "the options columns and types have no effect on the output"
-            self.warn(QueryError("ignored-option", message, help: "cast the values in the query", at: range))
+        guard destination.fields == nil, destination.fieldTypes.isEmpty else {
+            let message: String = "the options columns and types do not apply to the output"
+            throw QueryError("option-value", message, help: "cast the values in the query", at: range)
         }
+        return destination
     }
 
     func paths(_ syntax: OptionSyntax.Value, at range: Range<Int>) throws(QueryError) -> [String] {

@@ -12,7 +12,7 @@ extension BindingContext {
             return try TimeContext.current.at(self.nowMicroseconds).apply { () throws(QueryError) in
                 let binder = Binder(self, source: statement.source)
                 let bound = binder.withNarrowTypes(try binder.statement(statement))
-                if let query = bound.query { binder.warnOfQuotedText(in: query.plan) }
+                if let query = bound.query { try binder.checkMixedColumns(in: query.plan) }
                 try binder.checkDoubts()
                 let marked = binder.nested.hasOuterJoin ? binder.nested.rowTables : []
                 guard !marked.isEmpty || binder.nested.storesSampledShapes else { return bound }
@@ -38,14 +38,12 @@ extension Binder {
         case .query(let query): return .query(try self.result(query))
         case .createTable(let creation, let table):
             let creation = try self.resolve(creation)
-            if !table.computed.isEmpty, let warning = TimeContext.current.definitionWarning { self.warn(warning) }
             return try self.isNeeded(creation, isView: false) ? self.createTable(creation.name, table) : .nothing
         case .createView(let creation, _, _):
             guard try self.isNeeded(self.resolve(creation), isView: true),
                 let view = ViewDefinition(statement, in: self.context.catalog)
             else { return .nothing }
             _ = try self.query(of: view, at: creation.name.range)
-            if let warning = TimeContext.current.definitionWarning { self.warn(warning) }
             return .createView(view)
         case .createFunction(let creation, let function): return try self.createFunction(creation, function)
         case .dropFunction(let name, let isOptional): return try self.dropFunction(name, isOptional: isOptional)
@@ -64,8 +62,7 @@ extension Binder {
             return try self.copy(from: path, options, into: target, columns)
         case .copyTo(let query, let path, let options):
             let rows = self.withUniqueNames(try self.result(query))
-            let destination = try self.reference(paths: [self.text(of: path)], format: nil, options)
-            self.warnOfOptions(copyingTo: destination, at: path.range)
+            let destination = try self.destination(of: self.text(of: path), options, at: path.range)
             return .copy(rows, to: try self.completed(destination, for: rows, at: path.range))
         case .createSchema(let name, let isOptional): return try self.createSchema(name, isOptional: isOptional)
         case .dropSchemas(let names, let isOptional, let cascades):
@@ -199,7 +196,7 @@ extension Binder {
         for position in table.primaryKey { table.fields[position].isNullable = false }
         for (position, column) in syntax.columns.enumerated() { table.fields[position].narrow = column.narrow }
         guard let options = syntax.options else {
-            try TimeContext.inDefinition { () throws(QueryError) in try self.addStreamClauses(syntax, to: &table) }
+            try self.addStreamClauses(syntax, to: &table)
             return .createTable(table, contents: nil)
         }
         var reference = try self.reference(paths: [], format: nil, options)
@@ -219,7 +216,8 @@ extension Binder {
         reference.options = reference.options.mapValues { TableOption($0.value) }
         table.external = reference
         self.compareRawFormatsWithFlink(table, syntax)
-        try TimeContext.inDefinition { () throws(QueryError) in try self.addStreamClauses(syntax, to: &table) }
+        table.dateOrder = TimeContext.current.dateOrder
+        try self.addStreamClauses(syntax, to: &table)
         return .createTable(table, contents: nil)
     }
 

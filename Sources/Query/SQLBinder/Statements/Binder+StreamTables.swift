@@ -17,6 +17,7 @@ extension Binder {
         }
         (reference.tableName, reference.primaryKey) = (table.name, table.primaryKey)
         reference.hasInferredFields = reference.connector != nil && !syntax.declaresColumns
+        reference.hasStoredFields = self.fixedSchema != nil && !syntax.declaresColumns
         for (index, column) in syntax.columns.enumerated() {
             reference.metadata[index] = column.metadata
             if column.isVirtual { table.virtualFields.insert(index) }

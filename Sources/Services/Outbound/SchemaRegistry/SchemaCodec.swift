@@ -25,6 +25,12 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     private let latest = Mutex<Result<Schema, QueryError>?>(nil)
     private let reported = Mutex<Set<String>>([])
 
+    /// The columns of the primary key, which may be stored only in the key of a message.
+    private let keyNames = Mutex<Set<String>>([])
+
+    /// The fields of the subject's versions that have been used.
+    private let columnSets = Mutex<ColumnSets>(ColumnSets())
+
     /// Whether the columns came from the registry, so that a sink must not register another version for them.
     private let hasInferredFields = Atomic(false)
 
@@ -175,8 +181,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         let fields = request.checksAllFields ? request.fields : request.columns.map { request.fields[$0] }
         let positions = request.checksAllFields ? request.columns : Array(fields.indices)
         let valueName = request.fields.count == 1 ? request.fields[0].name : "value"
-        // A primary key may be stored only in the key of a message.
-        self.reported.withLock { $0.formUnion(request.primaryKey.map { request.fields[$0].name }) }
+        self.keyNames.withLock { $0.formUnion(request.primaryKey.map { request.fields[$0].name }) }
         return SchemaDecoder(
             self.framing,
             hasRegistry: self.registry != nil,
@@ -188,7 +193,8 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
             try self.decoder(
                 for: frame,
                 fields: fields,
-                valueName: valueName
+                valueName: valueName,
+                exactNames: request.exactNames
             )
         }
     }
@@ -196,7 +202,8 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     private func decoder(
         for frame: SchemaFrame,
         fields: [Field],
-        valueName: String
+        valueName: String,
+        exactNames: Set<String>
     ) throws(QueryError) -> any BinaryDecoder {
         let found = try self.registry.map { registry throws(QueryError) in
             try registry.waiting { wake throws(QueryError) in
@@ -209,35 +216,54 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         guard let writer = found?.writer ?? self.given else {
             preconditionFailure("a codec has a registry or a schema")
         }
-        if found == nil, frame.byteCount > 0, try !writer.confirmType(in: frame, message: self.message),
-            self.reported.withLock({ $0.insert("").inserted })
-        {
-            self.context.warn(
-                "messages of '\(self.context.summary)' name a type at \(frame.indexes) that the descriptor set lacks, so "
-                    + "the results may be wrong; compile the descriptor set from the producer's file"
-            )
-        }
+        if found == nil, frame.byteCount > 0 { try writer.confirmType(in: frame, message: self.message) }
         let frame = found == nil ? SchemaFrame() : frame
         let decoder = try writer.makeDecoder(
             frame,
             message: self.message,
             reader: (found?.reader, self.given != nil),
             fields: fields,
-            valueName: valueName
+            valueName: valueName,
+            exactNames: exactNames
         )
-        if let refusal = self.refusal, !self.reported.withLock({ $0 }).isSuperset(of: decoder.missingNames) {
+        if let refusal = self.refusal, !self.keyNames.withLock({ $0 }).isSuperset(of: decoder.missingNames) {
             throw refusal
         }
-        for name in decoder.missingNames
-        where self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(name).inserted }) {
-            let known = ((try? writer.fields(frame, message: self.message)) ?? []).map(\.name)
-            let nearest = NearestName.of(name, among: known).map { "; did you mean '\($0)'?" } ?? ""
-            let schema = found == nil ? "the schema" : "the schema \(frame.name)"
-            self.context.warn(
-                "\(schema) of '\(self.context.summary)' has no field '\(name)', so it is NULL in those messages\(nearest)"
-            )
-        }
+        let own: [String] = ((try? writer.fields(frame, message: self.message)) ?? []).map(\.name)
+        let latest: [String]? =
+            self.given == nil ? (try? found?.reader?.fields(frame, message: self.message))?.map(\.name) : nil
+        let schema: String = found == nil ? "the schema" : "the schema \(frame.name)"
+        try self.check(missing: decoder.missingNames, in: own, of: schema, latest: latest, declared: fields)
         return decoder
+    }
+
+    /// Throws if a field that a writer's schema lacks has been renamed, and warns if no version has had it.
+    private func check(
+        missing: [String],
+        in own: [String],
+        of schema: String,
+        latest: [String]?,
+        declared: [Field]
+    ) throws(QueryError) {
+        let sets: ColumnSets = self.columnSets.withLock { sets in
+            // Without a subject, the messages may have unrelated types.
+            if let latest { [latest, own].forEach { sets.add($0) } }
+            return sets
+        }
+        let undeclared: [String] = own.filter { name in !declared.contains { $0.name.lowercased() == name.lowercased() }
+        }
+        for name in missing where !self.keyNames.withLock({ $0.contains(name) }) {
+            let problem: String = "\(schema) of '\(self.context.summary)' has no field '\(name)'"
+            if let other = sets.renaming(in: own, used: [name])?.other, undeclared.contains(other) {
+                let help: String =
+                    "if the field was renamed, read both names; otherwise set the option schema to a reader's schema with a default"
+                throw QueryError("incompatible-schema", "\(problem), but has '\(other)' in its place", help: help)
+            }
+            guard !sets.sets.contains(where: { $0.contains(name.lowercased()) }) else { continue }
+            let nearest: String = NearestName.of(name, among: own).map { "; did you mean '\($0)'?" } ?? ""
+            guard self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(name).inserted }) else { continue }
+            self.context.warn("\(problem), so it is NULL in those messages\(nearest)")
+        }
     }
 
     private var registers: Bool { self.context.settings.boolean("register") ?? true }
@@ -255,7 +281,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         if let registry = self.registry {
             schema = try registry.waiting { wake throws(QueryError) in try self.reader(in: registry, wake: wake) }
         }
-        if let refusal = self.refusal { self.context.warn("\(refusal.message); omitted fields are written as NULL") }
+        if let refusal = self.refusal { throw refusal }
         return try (schema as? AvroSchema)?.defaultValues() ?? [:]
     }
 
@@ -287,11 +313,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         guard let schema, id != nil || self.registry == nil else {
             throw QueryError("registry", "the schema registry has no Avro schema at \(self.subject)")
         }
-        if let text = schema.with(unions: self.context.settings.text("unions")).widthWarning,
-            self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(text).inserted })
-        {
-            self.context.warn(text)
-        }
+        if self.context.settings.text("unions") == nil { try schema.checkWidths() }
         return AvroMessageEncoder(
             try AvroEncoder(schema, isFramed: id != nil, fields: fields),
             frame: id.map(SchemaFrame.bytes) ?? []

@@ -57,8 +57,8 @@ protocol MessageSchema: Sendable {
     /// Returns the schema with a value of the option `unions`.
     func with(unions form: String?) -> Self
 
-    /// Checks that a frame names the selected message type of a schema file, and returns false if that is unknown.
-    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) -> Bool
+    /// Checks that a frame names the selected message type of a schema file.
+    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError)
 
     /// Returns the columns of the message type that the frame or otherwise the option `message` selects.
     func fields(_ frame: SchemaFrame, message: String?) throws(QueryError) -> [Field]
@@ -68,7 +68,8 @@ protocol MessageSchema: Sendable {
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
         fields: [Field],
-        valueName: String
+        valueName: String,
+        exactNames: Set<String>
     ) throws(QueryError) -> any BinaryDecoder
 }
 
@@ -83,7 +84,7 @@ extension AvroSchema: MessageSchema {
         try self.init(documents.last ?? .null, references: documents.dropLast())
     }
 
-    func confirmType(in frame: SchemaFrame, message: String?) -> Bool { true }
+    func confirmType(in frame: SchemaFrame, message: String?) {}
 
     func fields(_ frame: SchemaFrame, message: String?) throws(QueryError) -> [Field] { try self.fields() }
 
@@ -92,7 +93,8 @@ extension AvroSchema: MessageSchema {
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
         fields: [Field],
-        valueName: String
+        valueName: String,
+        exactNames: Set<String>
     ) throws(QueryError) -> any BinaryDecoder {
         try AvroDecoder(
             writer: self,
@@ -100,7 +102,8 @@ extension AvroSchema: MessageSchema {
             isStrict: reader.isStrict,
             isFramed: frame.byteCount > 0,
             fields: fields,
-            valueName: valueName
+            valueName: valueName,
+            exactNames: exactNames
         )
     }
 }
@@ -142,11 +145,13 @@ extension ProtobufSchema: MessageSchema {
         return type
     }
 
-    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) -> Bool {
+    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) {
         let selected = try self.message(named: message)
-        guard let type = self.message(at: frame.indexes, inFileOf: selected) else { return false }
+        guard let type = self.message(at: frame.indexes, inFileOf: selected) else {
+            let problem: String = "the message names a type at \(frame.indexes) that the descriptor set lacks"
+            throw QueryError("unknown-schema", problem + "; compile the descriptor set from the producer's file")
+        }
         guard type == selected else { throw self.otherType(type, expected: self.name(of: selected)) }
-        return true
     }
 
     /// Returns the error that makes a message of another type malformed, so that it can be skipped and counted.
@@ -163,8 +168,15 @@ extension ProtobufSchema: MessageSchema {
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
         fields: [Field],
-        valueName: String
+        valueName: String,
+        exactNames: Set<String>
     ) throws(QueryError) -> any BinaryDecoder {
-        try ProtobufDecoder(self, message: self.type(frame, message: message), reader: reader.schema, fields: fields)
+        try ProtobufDecoder(
+            self,
+            message: self.type(frame, message: message),
+            reader: reader.schema,
+            fields: fields,
+            exactNames: exactNames
+        )
     }
 }

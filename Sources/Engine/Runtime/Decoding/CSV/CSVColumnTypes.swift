@@ -113,21 +113,18 @@ struct CSVColumnTypes {
 
     // MARK: Warnings
 
-    /// Warns about each column that the program reads and whose inferred type is uncertain.
-    func reportDoubts(of schema: TableSchema, to warnings: DataWarnings) {
+    /// Throws if a column that the program reads has ambiguous numbers, and explains why one is unexpectedly text.
+    func check(_ schema: TableSchema, warnings: DataWarnings?) throws(CSVError) {
         for (index, name) in self.names.enumerated() {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
-            if self.types[index] == .float, let cell = column.assumedFraction {
-                let text =
-                    "in the column '\(name)', \(cell) is read as a decimal fraction, but the '.' might be a thousands "
-                    + "separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal separator"
-                warnings.report(text, about: "decimal \(name)")
-            } else if self.isInferred, let doubt = column.doubt {
+            if self.types[index] == .float || self.types[index] == .integer, let cell = column.assumedFraction {
+                throw .ambiguousPoint(cell, column: name)
+            } else if self.isInferred, !column.hasLists, let doubt = column.doubt {
                 // Codes with leading zeros are text, so that result is right.
                 if case .outliers(_, .prefix, _, _, _) = doubt { continue }
                 let text =
                     "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index, schema))"
-                warnings.report(text, about: "type \(name)")
+                warnings?.report(text, about: "type \(name)")
             }
         }
     }

@@ -34,6 +34,15 @@ package enum CSVError: Error, Hashable, Sendable {
     case tooManyColumns
     /// A later line has the names of the header in another order.
     case reorderedHeader(offset: Int64)
+    /// The resource is an HTML or XML document.
+    case markup
+    case ambiguousSeparator(UInt8, UInt8)
+    /// The lines of a quoted field could be separate records.
+    case swallowedLines(offset: Int64)
+    /// The last line could be the sum of the others.
+    case totalLine(String)
+    /// The point in a cell such as `1.250` could be a decimal or a thousands separator.
+    case ambiguousPoint(CellExample, column: String)
     case outOfMemory
 }
 
@@ -76,6 +85,19 @@ extension CSVError: CustomStringConvertible {
         case .reorderedHeader(let offset):
             "the record at byte \(offset) consists of the column names in another order; read concatenated files "
                 + "separately, because the first header names the columns of all records"
+        case .markup: "the file starts like an HTML or XML document; if it is a table, set :skip 0"
+        case .ambiguousSeparator(let first, let second):
+            "the records split evenly at two separators; set :separator \(Self.literal(first)) or :separator "
+                + Self.literal(second)
+        case .swallowedLines(let offset):
+            "the record at byte \(offset) has a quoted field whose lines look like separate records; "
+                + "\(Self.quoteAdvice), or :quote true if they enclose fields"
+        case .totalLine(let line):
+            "the last line, '\(line)', looks like a total; set :skip-totals true to skip it, or :skip-totals false to "
+                + "read it as a record"
+        case .ambiguousPoint(let cell, let column):
+            "the point in \(cell) of the column '\(column)' could be a decimal or a thousands separator; set "
+                + ":decimal \".\" to read a fraction, or :decimal \",\" to read thousands"
         case .outOfMemory: "the values of the record exceed the memory limit; make the record smaller"
         }
     }

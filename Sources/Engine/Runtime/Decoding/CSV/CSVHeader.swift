@@ -58,15 +58,15 @@ package struct CSVHeader {
         return "\"\(name.unicodeScalars.map { escapes[$0] ?? String($0) }.joined())\""
     }
 
-    /// Returns the names in a header line, without making them unique.
-    static func names(in line: Bytes, _ syntax: CSVSyntax) -> Set<String> {
+    /// Returns the fields of a line, such as the names in a header, without making them unique.
+    static func fields(in line: Bytes, _ syntax: CSVSyntax) -> [String] {
         var scanner = CSVScanner(syntax)
         var fields = CSVFieldList()
         let end = scanner.scan(line, from: 0, position: 0, into: &fields)
         if end == nil { scanner.finish(at: line.count, into: &fields) }
         let record = CSVRecord(bytes: line.withoutLineEnd(syntax.lineEnd), escape: syntax.escape)
         fields.endLast(at: record.bytes.count)
-        return Set(Self.written(record, fields, syntax))
+        return Self.written(record, fields, syntax)
     }
 
     /// Returns the fields of a line as names.

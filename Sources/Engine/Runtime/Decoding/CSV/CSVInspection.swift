@@ -12,7 +12,7 @@ package struct CSVInspection: Hashable, Sendable {
     /// Creates the settings for the given decode step, or returns nil if the step does not infer CSV types.
     package init?(_ step: DecodeStep) {
         guard case .csv(var dialect) = step.format, dialect.types == .inferred else { return nil }
-        dialect.types = .text
+        (dialect.types, dialect.skipsTotals) = (.text, dialect.skipsTotals == true)
         if dialect.hasHeader { dialect.requiredNames += (step.fields ?? []).filter { !$0.isOptional }.map(\.name) }
         self.dialect = dialect
     }
@@ -25,7 +25,10 @@ package struct CSVInspection: Hashable, Sendable {
 
     package func write(to writer: inout MessageWriter) {
         let dialect = self.dialect
-        for flag in [dialect.hasHeader, dialect.allowsShortRows, dialect.quotes != false] { writer.write(flag) }
+        writer.write(dialect.hasHeader)
+        // Two flags share a byte, so that earlier versions can read the settings unless totals are skipped.
+        writer.write(UInt8(dialect.allowsShortRows ? 1 : 0) | (dialect.skipsTotals == true ? 2 : 0))
+        writer.write(dialect.quotes != false)
         for byte in [dialect.separator, dialect.escape, dialect.comment] {
             writer.write(byte) { byte, writer in writer.write(byte) }
         }
@@ -36,7 +39,9 @@ package struct CSVInspection: Hashable, Sendable {
     package init(from reader: inout MessageReader) throws(MessageError) {
         let byte = { (reader: inout MessageReader) throws(MessageError) in try reader.read(UInt8.self) }
         var dialect = CSVDialect(hasHeader: try reader.readFlag())
-        dialect.allowsShortRows = try reader.readFlag()
+        let flags: UInt8 = try byte(&reader)
+        guard flags < 4 else { throw .invalid("the flags of a CSV dialect", offset: reader.position) }
+        (dialect.allowsShortRows, dialect.skipsTotals) = (flags & 1 != 0, flags & 2 != 0)
         dialect.quotes = try reader.readFlag()
         dialect.separator = try reader.readOptional(byte)
         dialect.escape = try reader.readOptional(byte)

@@ -21,7 +21,7 @@ package struct CSVLayout: Hashable, Sendable {
     /// The 1-based number of the line that probably holds the column names, if the first line does not seem to.
     package private(set) var likelyHeaderLine: Int?
 
-    /// Another separator that would parse the first records equally well, if there is one.
+    /// Another separator that fits the first records and the required columns equally well, if there is one.
     package private(set) var otherSeparator: UInt8?
 
     /// The position of the first record in which an unbalanced quote seems to have merged subsequent records into one
@@ -53,7 +53,7 @@ package struct CSVLayout: Hashable, Sendable {
         self.start = head.hasPrefix([0xEF, 0xBB, 0xBF]) ? 3 : 0
         self.findLineEnd(in: head)
         let opening = head.slice(self.start, min(head.count, 1 << 10)).array.drop { $0 <= UInt8(ascii: " ") }.prefix(16)
-        self.isMarkup = Self.openingTags.contains(
+        let hasTag: Bool = Self.openingTags.contains(
             where: String(decoding: opening, as: UTF8.self).lowercased().hasPrefix
         )
         let hasSeparatorLine = self.readSeparatorLine(in: head, dialect)
@@ -61,19 +61,40 @@ package struct CSVLayout: Hashable, Sendable {
         var survey = self.survey(head, isWhole: isWhole)
         if dialect.separator == nil, !hasSeparatorLine {
             survey = self.findSeparator(in: head, survey, hasHeader: dialect.hasHeader, isWhole: isWhole)
-            self.findOtherSeparator(in: head, survey, isWhole: isWhole)
+            survey = self.weighOtherSeparators(in: head, survey, names, isWhole: isWhole)
         }
+        self.isMarkup = hasTag && dialect.skippedLines == nil && (survey.columnCount == nil || survey.records.count < 2)
         if dialect.escape == nil { self.findEscape(in: head, isWhole: isWhole) }
         if dialect.hasHeader, dialect.skippedLines == nil, !survey.records.isEmpty {
             self.findHeader(in: head, survey, names)
         }
         self.hasSpacedSeparators = self.findsSpaces(in: head, survey)
         self.decideOnQuotes(dialect)
-        guard dialect.quotes == nil else { return }
-        let syntax = self.syntax
-        self.swallowingRecord =
-            survey.records.first { syntax.swallowsLines(head.slice($0.start, $0.end), fieldCount: $0.fieldCount) }?
-            .start
+        if dialect.quotes == nil { self.findSwallowingRecord(in: head, survey) }
+    }
+
+    /// Looks for a stray quote, unless other records prove that quotes enclose fields.
+    private mutating func findSwallowingRecord(in head: Bytes, _ survey: CSVSurvey) {
+        let syntax: CSVSyntax = self.syntax
+        let records: [CSVSurvey.Record] = survey.records.filter { $0.start >= self.start }
+        let suspect: CSVSurvey.Record? = records.first {
+            syntax.swallowsLines(head.slice($0.start, $0.end), fieldCount: $0.fieldCount)
+        }
+        guard suspect != nil || syntax.distrustsQuotes else { return }
+        var literal: CSVSyntax = syntax
+        literal.hasQuotes = false
+        let isProven: Bool = records.contains { record in
+            let text: Bytes = head.slice(record.start, record.end)
+            guard record.fault == nil, text.contains(CSVDialect.quote),
+                !syntax.swallowsLines(text, fieldCount: record.fieldCount)
+            else { return false }
+            let lines = CSVSurvey(text, from: 0, literal, isWhole: true, limit: Self.recordLimit)
+            if lines.records.contains(where: { $0.fieldCount != record.fieldCount }) { return true }
+            // Files with tabs often have quotations in their text, but not in their first line.
+            return (record.start == self.start || !syntax.distrustsQuotes)
+                && CSVHeader.fields(in: text, literal).contains { $0.hasPrefix("\"") }
+        }
+        if isProven { self.syntax.distrustsQuotes = false } else { self.swallowingRecord = suspect?.start }
     }
 
     private mutating func decideOnQuotes(_ dialect: CSVDialect) {
@@ -82,14 +103,44 @@ package struct CSVLayout: Hashable, Sendable {
             dialect.quotes == nil && (separator == UInt8(ascii: "\t") || separator == UInt8(ascii: "|"))
     }
 
-    private mutating func findOtherSeparator(in head: Bytes, _ survey: CSVSurvey, isWhole: Bool) {
-        guard let first = survey.records.first.map({ head.slice($0.start, $0.end) }) else { return }
-        for separator in Self.separators where separator != self.syntax.separator && first.contains(separator) {
-            var other = self
+    /// Compares the separator with any other that yields a consistent table, and returns the records of the better one.
+    private mutating func weighOtherSeparators(
+        in head: Bytes,
+        _ survey: CSVSurvey,
+        _ names: [String],
+        isWhole: Bool
+    ) -> CSVSurvey {
+        guard let first = survey.records.first.map({ head.slice($0.start, $0.end) }) else { return survey }
+        // A character between quotes is not a separator.
+        let parts: [ArraySlice<UInt8>] = first.array.split(
+            separator: CSVDialect.quote,
+            omittingEmptySubsequences: false
+        )
+        let unquoted = Set<UInt8>(stride(from: 0, to: parts.count, by: 2).flatMap { parts[$0] })
+        for separator in Self.separators where separator != self.syntax.separator && unquoted.contains(separator) {
+            var other: CSVLayout = self
             other.syntax.separator = separator
-            let rival = other.survey(head, isWhole: isWhole)
-            if rival.columnCount != nil, !rival.hasFault { return self.otherSeparator = separator }
+            let rival: CSVSurvey = other.survey(head, isWhole: isWhole)
+            guard rival.columnCount != nil, !rival.hasFault else { continue }
+            let (own, theirs) = (self.support(in: head, survey, names), other.support(in: head, rival, names))
+            if own > theirs { continue }
+            if own == theirs { self.otherSeparator = separator } else { self.syntax = other.syntax }
+            return own == theirs ? survey : rival
         }
+        return survey
+    }
+
+    /// Ranks a separator: 2 if it yields the required columns, 1 if it yields a column of numbers, and otherwise 0.
+    private func support(in head: Bytes, _ survey: CSVSurvey, _ names: [String]) -> Int {
+        if !names.isEmpty, let first = survey.records.first, self.has(names, in: first, of: head) { return 2 }
+        let rows: [[String]] = survey.records.dropFirst().map {
+            CSVHeader.fields(in: head.slice($0.start, $0.end), self.syntax)
+        }
+        let hasNumbers: Bool = (rows.first ?? []).indices.contains { column in
+            rows.allSatisfy { column < $0.count && ($0[column].isEmpty || !$0[column].numbers.isEmpty) }
+                && rows.contains { !$0[column].isEmpty }
+        }
+        return hasNumbers ? 1 : 0
     }
 
     /// Returns whether every separator is followed by a space.
@@ -105,13 +156,17 @@ package struct CSVLayout: Hashable, Sendable {
                 if head[index] == CSVDialect.quote, self.syntax.hasQuotes {
                     // A quote in the middle of an unquoted field is an ordinary character.
                     let opens =
-                        index == record.start || [UInt8(ascii: " "), CSVDialect.quote].contains(head[index - 1])
+                        index == record.start
+                        || [UInt8(ascii: " "), CSVDialect.quote, self.syntax.separator].contains(head[index - 1])
                     isQuoted = !isQuoted && opens
                 }
                 guard head[index] == self.syntax.separator, !isQuoted else { continue }
                 separatorCount += 1
-                let isLast = head[index + 1] == self.syntax.lineEnd || head[index + 1] == UInt8(ascii: "\r")
-                guard head[index + 1] == UInt8(ascii: " ") || isLast && record.start > self.start else { return false }
+                // Writers omit the space before the end of a line, and some before a quote.
+                let mayOmit: Bool = [self.syntax.lineEnd, UInt8(ascii: "\r"), CSVDialect.quote].contains(
+                    head[index + 1]
+                )
+                guard head[index + 1] == UInt8(ascii: " ") || mayOmit && record.start > self.start else { return false }
             }
             return separatorCount == record.fieldCount - 1
         }
@@ -237,7 +292,7 @@ package struct CSVLayout: Hashable, Sendable {
     }
 
     private func has(_ names: [String], in record: CSVSurvey.Record, of head: Bytes) -> Bool {
-        let known = CSVHeader.names(in: head.slice(record.start, record.end), self.syntax)
+        let known = Set<String>(CSVHeader.fields(in: head.slice(record.start, record.end), self.syntax))
         return names.allSatisfy { known.contains(CSVHeader.trimmed($0)) }
     }
 }

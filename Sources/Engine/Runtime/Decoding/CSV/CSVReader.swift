@@ -22,6 +22,7 @@ package struct CSVReader: ~Copyable {
     private let dialect: CSVDialect
     private let columns: [CSVColumn]?
     private let recordLimitBytes: Int
+    private let skipsTotals: Bool
 
     private var layout: CSVLayout
     private var scanner: CSVScanner
@@ -73,6 +74,7 @@ package struct CSVReader: ~Copyable {
         self.dialect = dialect
         self.columns = dialect.hasHeader ? columns : nil
         self.recordLimitBytes = recordLimitBytes
+        self.skipsTotals = dialect.skipsTotals == true
         self.layout = CSVLayout(dialect)
         self.scanner = CSVScanner(self.layout.syntax)
         self.scan = CSVRecordScan(self.layout.syntax)
@@ -123,6 +125,7 @@ package struct CSVReader: ~Copyable {
         self.table.checksText = unsafe isSuspect || weir_is_utf8(block.start, block.count) == 0
         guard !self.isBegun else {
             self.releaseCarry()
+            guard self.dialect.skipsTotals == nil else { return }
             return self.total.examine(block, after: self.carry.bytes, isFirst: false, self.layout.syntax)
         }
         self.isBegun = true
@@ -131,9 +134,6 @@ package struct CSVReader: ~Copyable {
             self.layout = CSVLayout(self.dialect)
         } else {
             self.layout = CSVLayout(self.dialect, names: self.table.requiredNames, of: block)
-            self.context.reportDoubts(about: self.layout)
-            if let start = self.layout.swallowingRecord { self.context.reportSwallowedLines(at: Int64(start)) }
-            if !isHead { self.total.examine(block, after: self.carry.bytes, isFirst: true, self.layout.syntax) }
         }
         self.scanner.syntax = self.layout.syntax
         self.scanner.beginRecord()
@@ -141,8 +141,23 @@ package struct CSVReader: ~Copyable {
         self.index = self.layout.start
         // Do not return records from a block that is supplied only for its header, even if the header cannot be read.
         defer { if isHead { self.index = self.block.count } }
-        self.table.begin(self.layout, of: block, isMessage: self.isMessage, self.context)
+        do throws(CSVError) {
+            try self.checkStart(isHead: isHead)
+            try self.table.begin(self.layout, of: block, isMessage: self.isMessage, self.context)
+        } catch {
+            self.index = self.block.count
+            throw error
+        }
         if isHead, self.dialect.hasHeader { try self.readHeader() }
+    }
+
+    /// Throws if the first block has two readings.
+    private mutating func checkStart(isHead: Bool) throws(CSVError) {
+        try self.layout.checkIsUnambiguous()
+        guard !isHead, !self.isMessage, self.dialect.skipsTotals == nil else { return }
+        self.total.examine(self.block, after: self.carry.bytes, isFirst: true, self.layout.syntax)
+        // A short block is the whole resource, so none of its records is returned.
+        if let line = self.total.text, self.block.count < CSVLayout.headBytes { throw .totalLine(line) }
     }
 
     /// Reads only the header, for a split that starts in the middle of the resource.
@@ -172,13 +187,13 @@ package struct CSVReader: ~Copyable {
     /// Reads the last record of the resource if it has no line terminator.
     package mutating func finishResource() throws(CSVError) -> CSVStep {
         precondition(self.index == self.block.count, "the last block must be exhausted before the resource is finished")
-        if let line = self.total.text { self.context.reportTotal(line) }
+        if let line = self.total.text { throw .totalLine(line) }
         self.releaseCarry()
         guard self.carry.count > 0 else { return .exhausted }
         self.scanner.finish(at: self.carry.count, into: &self.fields)
         self.record = self.carry.bytes
         self.isCarryUsed = true
-        self.checkQuotes()
+        try self.checkQuotes()
         return try self.step()
     }
 
@@ -202,15 +217,15 @@ package struct CSVReader: ~Copyable {
             self.fields.removeAll()
         }
         guard try self.findRareRecord() else { return false }
-        self.checkQuotes()
+        try self.checkQuotes()
         return true
     }
 
     @inline(never)
-    private func checkQuotes() {
+    private func checkQuotes() throws(CSVError) {
         let syntax = self.layout.syntax
         guard syntax.distrustsQuotes, syntax.swallowsLines(self.record, fieldCount: self.fields.count) else { return }
-        self.context.reportSwallowedLines(at: self.recordOffset)
+        throw .swallowedLines(offset: self.recordOffset)
     }
 
     private mutating func findRareRecord() throws(CSVError) -> Bool {
@@ -272,7 +287,7 @@ package struct CSVReader: ~Copyable {
         // A line that consists only of separators contains no data. Spreadsheets write such lines for deleted rows.
         let hasContent = self.record.count >= self.fields.count
         if self.fields.count == self.table.fieldCount, self.scanner.fault == nil, hasContent,
-            !self.header.mayMatch(self.record)
+            !self.header.mayMatch(self.record), !self.skipsTotals
         {
             return .record
         }
@@ -298,6 +313,7 @@ package struct CSVReader: ~Copyable {
             self.header = RepeatedHeader(self.record, self.fields)
             return .exhausted
         }
+        if self.skipsTotals, TotalLine.isLabelled(self.record, self.layout.syntax) { return .exhausted }
         switch self.table.judge(found, self.fields) {
         case .record: return .record
         case .nothing: return .exhausted

@@ -5,7 +5,7 @@ struct CSVSample {
     /// The type statistics for each column, indexed by position.
     private var columns: [ColumnEvidence] = []
 
-    init(_ block: Bytes, of layout: CSVLayout, hasHeader: Bool, resource: String) {
+    init(_ block: Bytes, of layout: CSVLayout, _ dialect: CSVDialect, resource: String) {
         let head = block.slice(0, min(block.count, CSVLayout.headBytes))
         var scanner = CSVScanner(layout.syntax)
         var fields = CSVFieldList()
@@ -23,9 +23,11 @@ struct CSVSample {
             let record = head.slice(start, index).withoutLineEnd(layout.syntax.lineEnd)
             fields.endLast(at: record.count)
             guard record.count > 0, !scanner.isComment, scanner.fault == nil else { continue }
-            if hasHeader, header == nil {
+            if dialect.hasHeader, header == nil {
                 if record.count >= fields.count { header = RepeatedHeader(record, fields) }
-            } else if header?.match(record, layout.syntax) != .repeated {
+            } else if header?.match(record, layout.syntax) != .repeated,
+                dialect.skipsTotals != true || !TotalLine.isLabelled(record, layout.syntax)
+            {
                 self.columns.add(record, fields, at: Int64(start), of: resource)
             }
         }

@@ -18,7 +18,7 @@ package struct RepeatedHeader {
     /// The length of the header in bytes.
     ///
     /// Until a header is read, this is a large negative sentinel that cannot match any record.
-    private var length = Int.min / 2
+    package private(set) var length = Int.min / 2
 
     /// A bit set of the first bytes of the column names.
     ///
@@ -54,8 +54,11 @@ package struct RepeatedHeader {
     /// The record must not be empty.
     @inline(__always)
     package func mayMatch(_ record: Bytes) -> Bool {
-        UInt(bitPattern: record.count &- self.length) <= 3 && self.firstBytes & Self.bit(of: record[0]) != 0
+        UInt(bitPattern: record.count &- self.length) <= 3 && self.mayStart(with: record[0])
     }
+
+    @inline(__always)
+    package func mayStart(with byte: UInt8) -> Bool { self.firstBytes & Self.bit(of: byte) != 0 }
 
     @inline(never)
     package func match(_ record: Bytes, _ syntax: CSVSyntax) -> Match {
@@ -78,7 +81,8 @@ package struct RepeatedHeader {
 extension CSVSyntax {
     /// Returns whether a multi-line record looks like several records merged by a stray quote.
     ///
-    /// That is the case if each of its lines would be a complete record when quotes are treated as ordinary characters.
+    /// That is the case if each of its lines would be a complete record when quotes are treated as ordinary characters,
+    /// and would not put only text below a number of the first line.
     package func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
         let text = record.withoutLineEnd(self.lineEnd)
         guard fieldCount > 1, unsafe weir_find_byte(text.start, self.lineEnd, text.count) < text.count else {
@@ -91,7 +95,35 @@ extension CSVSyntax {
             guard separatorCount == fieldCount - 1 else { return false }
             separatorCount = 0
         }
-        return separatorCount == fieldCount - 1
+        guard separatorCount == fieldCount - 1 else { return false }
+        let forms: [[CellClass.Form?]] = text.parts(separatedBy: self.lineEnd).map { line in
+            line.withoutLineEnd(self.lineEnd).parts(separatedBy: self.separator).map { CellClass($0.trimmed)?.form }
+        }
+        return !forms[0].indices.contains { column in
+            forms[0][column] ?? .text != .text && forms.dropFirst().allSatisfy { $0[column] == .text }
+        }
+    }
+}
+
+extension Bytes {
+    /// Splits the bytes at each occurrence of a byte, ignoring quotes.
+    func parts(separatedBy separator: UInt8) -> [Bytes] {
+        let ends: [Int] = (0..<self.count).filter { self[$0] == separator } + [self.count]
+        return zip([-1] + ends, ends).map { self.slice($0 + 1, $1) }
+    }
+}
+
+extension String {
+    /// The values that a cell has with a decimal point and with a decimal comma, as far as it is a number.
+    var numbers: [Double] {
+        var buffer = ByteBuffer()
+        buffer.append(utf8: self)
+        let text: Bytes = buffer.bytes
+        let values: [Double] = [CSVNumberStyle.point, .comma].compactMap {
+            text.count > 0 ? $0.float(of: text)?.float : nil
+        }
+        _ = consume buffer
+        return values
     }
 }
 
@@ -100,15 +132,33 @@ package struct TotalLine {
     /// The last line read so far, if it looks like a totals row.
     package private(set) var text: String?
 
-    /// The maximum length of a line that is examined.
-    private static let byteLimit = 4_096
+    /// The number of bytes that are examined at the end of a block.
+    private static let byteLimit: Int = 4_096
 
-    private static let labels: Set<String> = [
+    private static let labels: [[UInt8]] = [
         "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "gesamtergebnis", "insgesamt",
-        "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "合計", "合计", "总计",
-    ]
+        "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "Итого", "ИТОГО",
+        "合計", "合计", "总计",
+    ].map { (label: String) in Array(label.utf8) }
 
     package init() {}
+
+    /// Returns whether a line has a digit, and its first value is a label such as `Total`.
+    package static func isLabelled(_ line: Bytes, _ syntax: CSVSyntax) -> Bool {
+        let (quote, space, separator) = (CSVDialect.quote, UInt8(ascii: " "), syntax.separator)
+        var start: Int = 0
+        while start < line.count, line[start] == quote || line[start] == space || line[start] == separator {
+            start += 1
+        }
+        var end: Int = start
+        while end < line.count, line[end] != separator, line[end] != quote, line[end] != UInt8(ascii: ":") { end += 1 }
+        let cell: Bytes = line.slice(start, end).trimmed
+        let isLabel: Bool = Self.labels.contains { label in
+            label.count == cell.count
+                && label.indices.allSatisfy { label[$0] == (cell[$0] &- 0x41 < 26 ? cell[$0] | 0x20 : cell[$0]) }
+        }
+        return isLabel && (end..<line.count).contains { line[$0] &- UInt8(ascii: "0") < 10 }
+    }
 
     /// Examines the last line of a block.
     ///
@@ -122,14 +172,24 @@ package struct TotalLine {
         while start > lowest, block[start - 1] != syntax.lineEnd { start -= 1 }
         self.text = nil
         guard start > lowest || start == 0 && !isFirst && carried.count <= Self.byteLimit else { return }
-        let line = (start == 0 ? carried.array : []) + block.slice(start, end).array
-        let ignored = { (byte: UInt8) in byte == CSVDialect.quote || byte == UInt8(ascii: " ") }
-        let cell = line.drop { ignored($0) || $0 == syntax.separator }
-            .prefix { $0 != syntax.separator && $0 != CSVDialect.quote && $0 != UInt8(ascii: ":") }
-        guard Self.labels.contains(CSVHeader.trimmed(String(decoding: cell, as: UTF8.self)).lowercased()),
-            line.contains(where: { $0 &- UInt8(ascii: "0") < 10 })
-        else { return }
-        self.text = String(decoding: line.prefix(CellExample.byteLimit), as: UTF8.self)
+        var line = ByteBuffer()
+        if start == 0 { line.append(carried) }
+        line.append(block.slice(start, end))
+        guard Self.isLabelled(line.bytes, syntax) else { return }
+        // The first line may be the header, or incomplete.
+        let above: [[String]] = block.slice(lowest, start).parts(separatedBy: syntax.lineEnd).dropFirst()
+            .filter { $0.count > 0 }.map { CSVHeader.fields(in: $0, syntax) }
+        guard Self.mayBeSum(CSVHeader.fields(in: line.bytes, syntax), of: above) else { return }
+        self.text = line.slice(0, min(line.count, CellExample.byteLimit)).string
+    }
+
+    /// Returns false if each number of a line is too small to be the sum of its column.
+    private static func mayBeSum(_ cells: [String], of rows: [[String]]) -> Bool {
+        cells.indices.contains { column in
+            guard let total = cells[column].numbers.max() else { return cells[column].contains(where: \.isNumber) }
+            let values: [Double] = rows.compactMap { column < $0.count ? $0[column].numbers.min() : nil }
+            return values.contains { $0 < 0 } || values.allSatisfy { $0 <= total }
+        }
     }
 }
 
@@ -142,31 +202,13 @@ package struct CSVContext {
     var warnings: DataWarnings?
 
     package init() {}
+}
 
-    func reportDoubts(about layout: CSVLayout) {
-        if layout.isMarkup {
-            self.warnings?.report("'\(self.resource)' is read as CSV, but it starts like an HTML page", about: "html")
-        }
-        guard let other = layout.otherSeparator else { return }
-        let (used, rival) = (CSVError.literal(layout.syntax.separator), CSVError.literal(other))
-        let text =
-            "'\(self.resource)' is read with the separator \(used), but splitting on \(rival) also yields a consistent "
-            + "number of fields; set :separator \(rival) or :separator \(used) explicitly"
-        self.warnings?.report(text, about: "separator")
-    }
-
-    func reportSwallowedLines(at offset: Int64) {
-        self.warnings?.report(.swallowedLines) {
-            "the record at byte \(offset) of '\(self.resource)' has a multi-line quoted field whose lines look like "
-                + "separate records; set :quote false if quotes are ordinary characters, or :quote true if they "
-                + "enclose fields"
-        }
-    }
-
-    func reportTotal(_ line: String) {
-        let text =
-            "the last line of '\(self.resource)', '\(line)', looks like a total and is read as a record; remove it from "
-            + "the file, or filter it out in the program"
-        self.warnings?.report(text, about: "total")
+extension CSVLayout {
+    /// Throws if the start of the resource is not a table, or has two readings.
+    func checkIsUnambiguous() throws(CSVError) {
+        if self.isMarkup { throw .markup }
+        if let other = self.otherSeparator { throw .ambiguousSeparator(self.syntax.separator, other) }
+        if let start = self.swallowingRecord { throw .swallowedLines(offset: Int64(start)) }
     }
 }

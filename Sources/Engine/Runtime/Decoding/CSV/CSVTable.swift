@@ -53,7 +53,7 @@ struct CSVTable: ~Copyable {
     /// Starts reading a resource from its first block.
     ///
     /// If `isMessage` is set, the resource is a single message, which is too small to sample.
-    mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) {
+    mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) throws(CSVError) {
         self.layout = layout
         self.keys.removeAll()
         self.places.removeAll()
@@ -64,13 +64,13 @@ struct CSVTable: ~Copyable {
         guard self.dialect.types != .text else { return }
         let needsSample = self.dialect.types == .inferred ? context.schema == nil : self.dialect.decimal == nil
         if needsSample, !isMessage {
-            self.sample = CSVSample(block, of: layout, hasHeader: self.dialect.hasHeader, resource: context.resource)
+            self.sample = CSVSample(block, of: layout, self.dialect, resource: context.resource)
         }
         guard !self.dialect.hasHeader else { return }
         var known = context.schema.map { Array($0.columns.keys) } ?? []
         if case .named(let types) = self.dialect.types { known = Array(types.keys) }
         let count = known.compactMap(CSVDialect.position).reduce(self.sample?.columnCount ?? 0) { max($0, $1 + 1) }
-        self.assignTypes(to: self.names(count: count), context)
+        try self.assignTypes(to: self.names(count: count), context)
     }
 
     /// Returns the names in the header, or the first `count` positional names if there is no header.
@@ -78,7 +78,7 @@ struct CSVTable: ~Copyable {
         self.dialect.hasHeader ? self.header.names : (0..<count).map { CSVHeader.positionalName($0) }
     }
 
-    private mutating func assignTypes(to names: [String], _ context: CSVContext) {
+    private mutating func assignTypes(to names: [String], _ context: CSVContext) throws(CSVError) {
         let separator = self.layout.syntax.separator
         let evidence = self.sample.take()?.evidence(names: names, separator: separator)
         let schema = evidence.map { TableSchema($0, decimal: self.dialect.decimal) } ?? context.schema
@@ -89,7 +89,7 @@ struct CSVTable: ~Copyable {
             schema: schema,
             separator: separator
         )
-        if let schema, let warnings = context.warnings { types.reportDoubts(of: schema, to: warnings) }
+        if let schema { try types.check(schema, warnings: context.warnings) }
         self.types = types
         self.hasTypes = true
     }
@@ -117,7 +117,7 @@ struct CSVTable: ~Copyable {
                 throw .untypedColumn(name, names: header.names)
             }
         }
-        if self.dialect.types != .text { self.assignTypes(to: header.names, context) }
+        if self.dialect.types != .text { try self.assignTypes(to: header.names, context) }
         self.header = header
         self.places = (self.wanted ?? []).map { header.column(of: $0.name) ?? -1 }
         self.text.removeAll()

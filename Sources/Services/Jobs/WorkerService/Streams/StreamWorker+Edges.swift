@@ -86,10 +86,15 @@ extension StreamWorker {
             let content = self.stream.content(ofSide: side)
             try outlets.add(.side(sides[side].name), to: sides[side].sink, block, content, number: index)
         }
+        return MapSourceStage(stage, isBeforeOutput: self.isBeforeOutput)
+    }
+
+    /// The test of whether the stream has written nothing yet, or nil if an earlier run may have.
+    var isBeforeOutput: (() -> Bool)? {
         // A resumed stream may have written output, unless its checkpoint is from before the first record.
         let isNew = self.begin.state.map { $0.manifest.counts?.values.allSatisfy { $0["received"] ?? 0 == 0 } == true }
-        guard isNew ?? true else { return MapSourceStage(stage) }
-        return MapSourceStage(stage) { [counters = self.counters] in counters.outputRecords + counters.firings == 0 }
+        guard isNew ?? true else { return nil }
+        return { [counters = self.counters] in counters.outputRecords + counters.firings == 0 }
     }
 
     func makeFeed(

@@ -20,8 +20,15 @@ extension StreamWorker {
         guard graph.sources[number].isExternal else { return nil }
         let channel = ExternalChannel(sentWatermark: self.sentWatermark(on: graph.outputs(of: .source(number))[0]))
         let (tap, settings) = (self.counters.taps[graph.sources[number].name], graph.sources[number].settings)
+        let source: any ExternalSource = try self.external.makeSource(
+            number,
+            subtask: index,
+            channel: channel,
+            tap: tap
+        )
+        if let isBeforeOutput = self.isBeforeOutput { source.judgeFirstRecords(while: isBeforeOutput) }
         return ExternalSourceStage(
-            try self.external.makeSource(number, subtask: index, channel: channel, tap: tap),
+            source,
             channel: channel,
             order: self.stream.order(of: number),
             onError: settings.onError,

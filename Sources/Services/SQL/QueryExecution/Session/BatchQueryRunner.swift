@@ -34,11 +34,6 @@ struct BatchQueryRunner: StatementComponent {
         _ draft: JobDraft,
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void = { _ in }
     ) throws(QueryError) -> PlannedQuery {
-        if draft.inputs.contains(where: { $0.reference.isOfFiles && $0.reference.options["dead_letter_path"] != nil }) {
-            self.formats.warn(
-                "the option dead_letter_path has no effect in a batch query, which only skips invalid records"
-            )
-        }
         let resources = self.resources(processCount: try self.processCount(for: draft))
         let earlier = BatchAttempt.current?.earlier
         let ownOutputs = (self.options.cluster?.ownOutputs ?? []).union(earlier?.tickets ?? [])
@@ -105,6 +100,7 @@ struct BatchQueryRunner: StatementComponent {
         }
         self.ledger.warnOfKeptRows(draft)
         let job = planned.makeJob(text: self.text, at: offset)
+        let deadLetters: QueryJob? = try self.deadLetterJob(for: draft, at: offset)
         let (id, observer, caller) = (JobID.random(), self.session.observer, self.ledger.caller(ofJobAt: offset))
         let summary: JobSummary
         if planned.resources.isDistributed {
@@ -120,6 +116,7 @@ struct BatchQueryRunner: StatementComponent {
         }
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
+        if let deadLetters, summary.rejectedRecords > 0 { try self.runLocally(deadLetters) }
         self.progress.writtenRows = summary.outputRecords
         if case .columns = self.request.results, let warning = summary.skippedRecordsWarning {
             observer.log(.warning, warning)
@@ -152,10 +149,49 @@ struct BatchQueryRunner: StatementComponent {
             text: self.text,
             at: offset
         )
+        try self.runLocally(job)
+        return rows.take()
+    }
+
+    /// Runs a job in this process, without reporting it.
+    private func runLocally(_ job: QueryJob) throws(QueryError) {
         let driver = LocalJob(id: JobID(rawValue: job.name), graph: job, threadCount: self.options.threadCount)
         let summary = self.cancellation.running(driver.run) { driver.cancel() }
         guard summary.state == .finished else { throw self.error(of: summary, job) }
-        return rows.take()
+    }
+
+    /// Returns the job that reads the inputs again and appends their malformed records to their dead letters, if any.
+    private func deadLetterJob(for draft: JobDraft, at offset: Int) throws(QueryError) -> QueryJob? {
+        // A client that only reads from a server must not write files there.
+        if case .columns = self.request.results, draft.targets.isEmpty { return nil }
+        let identifiers = PlanIdentifiers()
+        var scans: [String: [LogicalPlan]] = [:]
+        for input in draft.inputs {
+            guard let path = input.reference.options["dead_letter_path"]?.text,
+                let table = input.table as? any RejectingTable
+            else { continue }
+            let line: PlanColumn = identifiers.makeColumn("line", .bytea)
+            scans[path, default: []].append(LogicalPlan(.scan(DeadLetterTable(table), fields: [0]), columns: [line]))
+        }
+        guard !scans.isEmpty else { return nil }
+        var (roots, destinations) = ([(plan: LogicalPlan, isSingleOutput: Bool)](), [QueryDestination]())
+        for (path, plans) in scans.sorted(by: { $0.key < $1.key }) {
+            let union = LogicalPlan(.unionAll, plans, columns: [identifiers.makeColumn("line", .bytea)])
+            let reference = TableReference(
+                paths: [path],
+                format: "json",
+                options: ["append": TableOption(.text("true"))]
+            )
+            let sink = try self.formats.destination(reference, fields: [Field("line", .text)]).sink
+            roots.append((plans.count == 1 ? plans[0] : union, true))
+            destinations.append(.sink(sink, content: .json) { _ in DeadLetterTable.makeEncoder() })
+        }
+        let resources: PlannedQuery.Resources = self.resources(processCount: nil)
+        let graph: QueryGraph = try QueryPlanner.plan(roots, identifiers: identifiers, options: resources.planning)
+        return PlannedQuery(graph: graph, destinations: destinations, resources: resources).makeJob(
+            text: self.text,
+            at: offset
+        )
     }
 
     private func error(of summary: JobSummary, _ job: QueryJob) -> QueryError {

@@ -44,6 +44,9 @@ final class QuerySource: ExternalSource {
     private var pace: BatchPace?
     private var work: (recordCount: Int, milliseconds: Int64) = (0, 0)
 
+    /// The test of whether the first records may stop the stream, until they have been judged.
+    private var isBeforeOutput: (() -> Bool)?
+
     private var input: Input?
     private var consumed = 0
     /// The offset of the first unread line in the block.
@@ -162,9 +165,20 @@ final class QuerySource: ExternalSource {
                 self.input = nil
                 return nil
             }
+            if decoded.changes.count > 0, self.isBeforeOutput.take()?() == true { try self.refuseMisspeltColumns() }
             try self.refuseTruncation(in: decoded)
             if decoded.changes.isTruncation { return try self.truncate(decoded) }
             return try self.process(decoded)
+        }
+    }
+
+    func judgeFirstRecords(while isBeforeOutput: @escaping () -> Bool) { self.isBeforeOutput = isBeforeOutput }
+
+    private func refuseMisspeltColumns() throws(QueryError) {
+        // A missing event time has its own error.
+        for name in self.expected.all where !self.expected.time.contains(name) {
+            guard let text = self.decoder.seenKeys?.misspelling(of: name, in: "so far") else { continue }
+            throw QueryError("ambiguous-input", text)
         }
     }
 
