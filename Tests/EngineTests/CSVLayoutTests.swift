@@ -24,9 +24,9 @@ import Testing
     }
 
     @Test func `rows of varying length are still separated by commas`() throws {
-        let found = try CSVProbe(dialect: CSVDialect()).readFile("a,b;c\nd;e\n")
+        let found = try CSVProbe(dialect: CSVDialect()).readFile("a,b;c\nd;e;f\n")
 
-        #expect(found == [.list(["a", "b;c"]), .list(["d;e"])])
+        #expect(found == [.list(["a", "b;c"]), .list(["d;e;f"])])
     }
 
     @Test func `a backslash escapes quotes if the table cannot be read otherwise`() throws {
