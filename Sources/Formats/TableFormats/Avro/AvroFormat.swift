@@ -100,8 +100,7 @@ struct AvroFormat: TableFormat {
 
     func encoders(
         for fields: [Field],
-        options: FormatOptions,
-        warnings: TableWarnings
+        options: FormatOptions
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
         let schema = if let given = try Self.schema(options) { given } else { try AvroSchema(for: fields) }
         // Deflate is the only codec that every reader must support.

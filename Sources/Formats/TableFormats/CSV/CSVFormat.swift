@@ -197,8 +197,7 @@ struct CSVFormat: TableFormat {
 
     func encoders(
         for fields: [Field],
-        options: FormatOptions,
-        warnings: TableWarnings
+        options: FormatOptions
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
         let settings = CSVEncoder.Settings(
             hasHeader: options.flag("header") ?? true,

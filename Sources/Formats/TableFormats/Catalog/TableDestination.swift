@@ -40,11 +40,7 @@ extension FormatCatalog {
     package func makeEncoder(format name: String, fields: [Field]) throws(QueryError) -> any TableEncoder {
         var options = try FormatOptions([:], known: [], for: "writing \(name)")
         options.formatName = name
-        return try Self.format(named: name).encoders(
-            for: fields,
-            options: options,
-            warnings: TableWarnings(self.warn)
-        )()
+        return try Self.format(named: name).encoders(for: fields, options: options)()
     }
 
     /// Returns the destination of rows with the given fields, without opening or modifying it.
@@ -75,7 +71,7 @@ extension FormatCatalog {
         if reference.isOfFiles { self.warnOfIgnoredOptions(writing: reference.options) }
         let compression = try Self.compression(of: named == nil ? "" : reference.paths[0], format, options)
         func encoders(_ fields: [Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
-            let plain = try format.encoders(for: fields, options: options, warnings: TableWarnings(self.warn))
+            let plain = try format.encoders(for: fields, options: options)
             guard let compression else { return plain }
             return { () throws(QueryError) in try CompressingEncoder(plain(), compression: compression) }
         }

@@ -49,8 +49,7 @@ protocol TableFormat: Sendable {
     /// Checks the options, and returns a function that creates an encoder for each file.
     func encoders(
         for fields: [Field],
-        options: FormatOptions,
-        warnings: TableWarnings
+        options: FormatOptions
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder
 
     /// Returns the schema with which a FluentAI sink writes, or nil if the format has no option for one.

@@ -138,8 +138,7 @@ struct JSONFormat: TableFormat {
 
     func encoders(
         for fields: [Field],
-        options: FormatOptions,
-        warnings: TableWarnings
+        options: FormatOptions
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
         let isArray = options.flag("array") ?? false
         return { JSONRowEncoder(fields, isArray: isArray) }

@@ -123,8 +123,7 @@ struct ParquetFormat: TableFormat {
 
     func encoders(
         for fields: [Field],
-        options: FormatOptions,
-        warnings: TableWarnings
+        options: FormatOptions
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
         let settings = try Self.settings(options, for: fields)
         return { () throws(QueryError) in try ParquetEncoder(fields: fields, options: settings) }

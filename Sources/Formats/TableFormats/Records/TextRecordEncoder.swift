@@ -107,7 +107,7 @@ extension FormatCatalog {
         )
         (checked.formatName, checked.isForPrograms) = (name, !isOfFiles)
         self.warnOfIgnoredOptions(writing: given)
-        let encoders = try format.encoders(for: fields, options: checked, warnings: TableWarnings(self.warn))
+        let encoders = try format.encoders(for: fields, options: checked)
         return { () throws(QueryError) in TextRecordEncoder(try encoders(), isCSV: isCSV) }
     }
 }

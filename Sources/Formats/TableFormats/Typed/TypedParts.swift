@@ -1,6 +1,5 @@
 package import Columns
 package import ConnectorKit
-internal import Platform
 internal import TableKit
 
 /// The encoding of part files in a typed format, such as Parquet.
@@ -13,14 +12,6 @@ package struct TypedParts: PartEncoding {
     /// The sink's name for error messages if the records are JSON lines from a FluentAI job, or nil if they are
     /// batches.
     private let recordSink: String?
-
-    private let warnings = TableWarnings { text in
-        if let warn = ConnectorCaller.current?.warn {
-            warn(text)
-        } else {
-            ProcessOutput.writeErrors(Array("warning: \(text)\n".utf8))
-        }
-    }
 
     package var suffix: String { "." + self.format.extensions[0] }
 
@@ -40,13 +31,11 @@ package struct TypedParts: PartEncoding {
             for: "writing \(name)"
         )
         self.recordSink = recordSink
-        // Without a caller, the warnings wait for the first writer.
-        let warnings = ConnectorCaller.current?.warn == nil ? TableWarnings({ _ in }) : self.warnings
-        _ = try self.format.encoders(for: fields, options: self.options, warnings: warnings)
+        _ = try self.encoders(for: fields)
     }
 
     func encoders(for fields: [Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
-        try self.format.encoders(for: fields, options: self.options, warnings: self.warnings)
+        try self.format.encoders(for: fields, options: self.options)
     }
 
     /// Appends a length-prefixed batch as one record, followed by empty records so that the record count equals the row
