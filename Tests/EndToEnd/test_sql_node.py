@@ -194,9 +194,14 @@ class SQLOverHTTP(harness.WithCluster):
         self.assertEqual(notes(script, "--remote"), "")
         self.assertEqual(self.sql("FROM noted; DROP VIEW noted", "--remote"), "n\n1\n")
 
+    def test_a_script_of_definitions_that_cannot_be_stored_is_refused(self):
+        for table in "lost (a INT)", "lost (a INT) WITH (path = 'relative.csv')":
+            self.assertIn("cannot store", self.sql(f"CREATE VIEW unstored AS SELECT 1 AS n; CREATE TABLE {table}", code=2))
+
+        self.assertNotIn("unstored", self.sql("SHOW TABLES"))
+
     def test_a_script_keeps_its_local_files_and_its_own_definitions(self):
         self.assertEqual(self.sql("CREATE TABLE revenue WITH (path = 'orders.csv'); SELECT count(*) AS n FROM revenue"), "n\n4\n")
-        self.sql("CREATE TABLE t (a INT)")
         script = """DROP TABLE IF EXISTS orders; CREATE TABLE orders (customer TEXT); INSERT INTO orders VALUES ('Ada');
             SELECT count(*) AS n FROM orders JOIN revenue USING (customer)"""
         self.assertEqual(self.sql(script), "n\n1\n")

@@ -56,12 +56,15 @@ package final class StatementRouter {
         }
         let outlines = statements.map(\.outline)
         let mustStore = self.isRemote || outlines.contains(where: \.needsStoredCatalog)
-        var isDeclaration = !self.isInteractive && outlines.allSatisfy(\.isDeclaration)
-        if isDeclaration, !mustStore, outlines.contains(where: \.isLocalOnly) {
-            shell.console.note(
-                "warning: nothing is stored, because the script has an in-memory table or a relative path"
+        let isDeclaration = !self.isInteractive && outlines.allSatisfy(\.isDeclaration)
+        if isDeclaration, !mustStore, let local = statements.first(where: \.outline.isLocalOnly) {
+            let error = QueryError(
+                "invalid-definition",
+                "the script has only definitions, but a node cannot store an in-memory table or a relative path",
+                help: "give the table an absolute path or a connector, or run the script without --server",
+                at: local.range
             )
-            isDeclaration = false
+            return .failed(text.remoteFailure(error, at: local.range.lowerBound, isRefusal: true))
         }
         let isListing = self.session == nil && self.history.isEmpty && outlines.allSatisfy(\.listsCatalog)
         if self.session != nil || mustStore || isDeclaration || isListing {
@@ -79,7 +82,9 @@ package final class StatementRouter {
                 )
             } catch {
                 // An older node has no catalog.
-                guard error.status == 404, !mustStore else { return Self.outcome(error, in: text, at: 0..<0) }
+                guard error.status == 404, !mustStore, !isDeclaration else {
+                    return Self.outcome(error, in: text, at: 0..<0)
+                }
                 shell.console.note("warning: the node has no stored catalog, so the statements run locally")
                 self.reported = .local
             }
