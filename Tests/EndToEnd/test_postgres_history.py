@@ -105,7 +105,7 @@ class PostgresRestores(capture.WithDatabase):
         client.run(capture.source(options=f", url = '{self.server.url()}'") + definition)
 
         self.sql("BEGIN; ALTER TABLE t DROP v; ALTER TABLE t RENAME w TO v; COMMIT")
-        eventually(lambda: client.run("FROM total") and "replaced by another column" in str(client.notices), "reads warn")
+        eventually(lambda: "replaced by another column" in (client.value("SELECT error FROM weir.views") or ""), "the view reports it")
         client.run(definition)
 
         self.assertEqual(client.run("SELECT v::TEXT AS v FROM total"), client.run("SELECT '14' AS v"))

@@ -167,10 +167,10 @@ class Catalog(WithCatalog):
 
     def test_a_materialized_view_warns_of_what_does_not_stay_current(self):
         self.sql.run(f"""CREATE TABLE log (id INT, total INT, note TEXT) WITH (path = '{self.path}', follow = true);
-            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id < 1000 + hour(now()) -- all
+            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE id < 1000 -- all
             ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM orders ORDER BY id DESC LIMIT 1""")
         self.assertEqual(self.sql.query("TABLE w"), [("2",)])
-        for text in ("changes to 'orders'", "rows do not expire", "ORDER BY", "only with REFRESH", "to follow them, read"):
+        for text in ("changes to 'orders'", "ORDER BY", "changes only with REFRESH", "to follow them, read"):
             self.assertEqual(sum(text in notice.message for notice in self.sql.notices), 1, text)
         self.sql.run("DROP TABLE log CASCADE")
 
@@ -192,11 +192,22 @@ class Catalog(WithCatalog):
         self.refuses("2BP01", "DROP SECRET s")
         self.assertEqual(self.sql.query("SHOW SECRETS"), [("s",)])
 
-    def test_a_path_that_seems_to_have_credentials_is_accepted_with_a_warning(self):
-        self.sql.run(f"CREATE TABLE t (a TEXT) WITH (path = 'http://{self.nodes[0].http}/healthz?key=1', format = 'csv')")
-        self.assertIn("seems to contain credentials", " ".join(map(str, self.sql.notices)))
+    def test_a_path_that_seems_to_have_credentials_must_be_a_secret(self):
+        url = f"http://{self.nodes[0].http}/healthz?key={PASSWORD}"
+        self.refuses("42P17", f"CREATE TABLE t (a TEXT) WITH (path = '{url}', format = 'csv')")
 
-    def test_credentials_in_a_header_or_a_url_cause_a_warning_and_are_hidden_from_readers(self):
+        self.sql.run(f"CREATE SECRET s AS '{url}'; CREATE TABLE t (a TEXT) WITH (path = SECRET s, format = 'csv')")
+
+        self.refuses("42P17", f"CREATE SECRET local AS '{self.path}'; CREATE TABLE u (a TEXT) WITH (path = SECRET local)")
+        reader = self.connect("read")
+        for query in "SHOW CREATE TABLE t", "EXPLAIN FROM t", "FROM t", "SELECT a::INT FROM t":
+            try:
+                shown = reader.query(query)
+            except pgwire.Error as error:
+                shown = error
+            self.assertNotIn(PASSWORD, str([shown, reader.notices, self.sql.notices]))
+
+    def test_credentials_in_a_header_or_a_url_are_refused(self):
         table = f"CREATE OR REPLACE TABLE t (a INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/%s)"
         reader = self.connect("read")
         for options in (*(f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),
@@ -204,13 +215,7 @@ class Catalog(WithCatalog):
                         f"?api_key=' || '{PASSWORD}'", f"', headers = {{'Cookie': concat('a=', '{PASSWORD}')}}",
                         f"', headers = {{'Cookie': \"{PASSWORD}\"}}",
                         f"', 'headers.x-user' = 'Bearer ' || '{PASSWORD}'"):
-            self.sql.notices.clear()
-
-            self.sql.run(table % options)
-
-            self.assertIn("seems to contain credentials", str(self.sql.notices), options)
-            self.assertIn(PASSWORD, str(self.sql.query("SHOW CREATE TABLE t")))
-            self.assertNotIn(PASSWORD, str(reader.query("SHOW CREATE TABLE t")))
+            self.refuses("42P17", table % options)
         self.sql.run(table % "?author=a@b&code=DE', headers = {'Accept': 'text/csv', 'X-Partition-Key': 'a'}")
         self.assertEqual(reader.query("SHOW CREATE TABLE t"), self.sql.query("SHOW CREATE TABLE t"))
 
@@ -241,17 +246,14 @@ class Catalog(WithCatalog):
         self.assertNotIn(PASSWORD, str([self.job(job), self.weir("logs", job), self.sql.query("SHOW CREATE TABLE t")]))
 
     def test_only_an_admin_sees_the_credentials_of_a_table_in_a_program(self):
-        self.sql.run(f"""CREATE TABLE t (id INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/?api_key={PASSWORD}',
-                         headers = {{'X-Auth-Key': '{PASSWORD}'}});
-                         CREATE TABLE log (id INT) WITH (path = '{self.write("empty.jsonl", "")}', follow = true)""")
-        for name, text in [("send.sql", "INSERT INTO t FROM log"),
-                           ("send.fl", """(define-dataflow d (source rows (stored-table "log") :time :id)
-                                          (sink rows (stored-table "t")))""")]:
-            path = f"/v1/jobs/{self.submit(name, text, '--from-start')}/program"
+        self.sql.run(f"""CREATE TABLE log (id INT) WITH (path = '{self.write("empty.jsonl", "")}', follow = true)""")
+        job = self.submit("send.sql", f"""CREATE TABLE t (id INT) WITH (connector = 'http',
+            url = 'http://{self.nodes[0].http}/?api_key={PASSWORD}', headers = {{'X-Auth-Key': '{PASSWORD}'}});
+            INSERT INTO t FROM log""", "--from-start")
 
-            shown = [self.ask(user, "GET", path).json["source"].count(PASSWORD) for user in ("admin", "read")]
+        shown = [self.ask(user, "GET", f"/v1/jobs/{job}/program").json["source"].count(PASSWORD) for user in ("admin", "read")]
 
-            self.assertEqual(shown, [2, 0], name)
+        self.assertEqual(shown, [2, 0])
 
     def test_only_an_admin_sees_the_credentials_in_parameters(self):
         ordinary = {"key": "id", "page": "http://127.0.0.1/?page=2", "session-gap": "5m"}
@@ -430,7 +432,8 @@ class CatalogOnCluster(WithCatalog):
     def test_views_of_a_topic_and_a_database_survive_a_restart_and_a_restore(self):
         self.declare("viewed")
         for view, table in [("looked_up", "customers"), ("followed", "changes")]:
-            self.sql.run(f"CREATE MATERIALIZED VIEW {view} AS SELECT name, sum(total) FROM sales JOIN {table} ON id = customer GROUP BY 1")
+            self.sql.run(f"CREATE MATERIALIZED VIEW {view} WITH (lookup = 'once') "
+                         f"AS SELECT name, sum(total) FROM sales JOIN {table} ON id = customer GROUP BY 1")
         both = "TABLE looked_up UNION ALL TABLE followed"
         self.assertEqual(self.sql.query(both), [("Ada", "5")] * 2)
         self.restart()

@@ -81,10 +81,26 @@ class SQLConnections(WithConnections):
             self.assertTrue(self.fails("0A000", connection.run, text).hint)
         self.assertIn("autocommit", self.fails("25001", connection.run, "BEGIN; CREATE VIEW refused AS SELECT 1 AS a").hint)
 
-    def test_a_rollback_warns_of_the_writes_that_it_keeps(self):
+    def test_a_rollback_undoes_changes_to_temporary_objects(self):
         connection = self.connect()
-        connection.run("BEGIN; CREATE TEMP TABLE t (a int); ROLLBACK")
-        self.assertIn("not rolled back", connection.notices[0].message)
+        connection.run("CREATE TEMP TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1)")
+
+        connection.run("BEGIN; INSERT INTO t VALUES (2); SAVEPOINT s; INSERT INTO t VALUES (3); ROLLBACK TO s; INSERT INTO t VALUES (3)")
+        connection.run("SAVEPOINT u; DROP TABLE t; ROLLBACK TO u; RELEASE s; COMMIT")
+        connection.run("BEGIN; INSERT INTO t VALUES (4); CREATE TEMP VIEW v AS FROM t; ROLLBACK")
+
+        self.assertEqual((connection.query("FROM t ORDER BY a"), connection.notices), ([("1",), ("2",), ("3",)], []))
+        self.fails("42P01", connection.run, "FROM v")
+        self.fails("23505", connection.run, "INSERT INTO t VALUES (3)")
+
+    def test_a_transaction_cannot_write_to_an_external_table(self):
+        connection, path = self.connect(), self.directory / "ledger"
+        connection.run(f"CREATE TEMP TABLE ledger (a int) WITH (path = '{path}', format = 'json')")
+
+        self.assertIn("autocommit", self.fails("25001", connection.run, "BEGIN; INSERT INTO ledger VALUES (1)").hint)
+
+        connection.run("ROLLBACK; INSERT INTO ledger VALUES (2)")
+        self.assertEqual(connection.query("FROM ledger"), [("2",)])
 
     def test_the_settings_of_the_engine_can_be_reset(self):
         connection = self.connect()

@@ -115,8 +115,15 @@ class SQLValues(harness.WithDirectory):
     def test_a_view_does_not_depend_on_the_datestyle_of_its_reader(self):
         self.sql.run("CREATE VIEW early AS SELECT '02/03/2024'::date; SET DateStyle = DMY")
         self.assertEqual(self.sql.value("FROM early"), "2024-02-03")
-        self.assertEqual(self.sql.value("CREATE VIEW late AS SELECT to_date('02/03/2024', 'DD/MM/YYYY'); FROM late"), "2024-03-02")
-        self.assertIn("ignores DateStyle", self.warnings())
+
+    def test_a_definition_keeps_the_datestyle_of_its_author(self):
+        path = self.write("days.jsonl", '{"day": "02/03/2024"}\n')
+        self.sql.run(f"""SET DateStyle = DMY; CREATE VIEW late AS SELECT '02/03/2024'::date; CREATE TEMP VIEW own AS SELECT '02/03/2024'::date;
+            CREATE TABLE days (day TEXT, parsed AS day::date) WITH (path = '{path}', follow = true);
+            CREATE MATERIALIZED VIEW kept AS SELECT day::date FROM days; SET DateStyle = MDY; ALTER MATERIALIZED VIEW kept REBUILD""")
+
+        for query in "FROM late", "FROM own", "SELECT parsed FROM days", "FROM kept":
+            self.assertEqual(self.sql.value(query), "2024-03-02", query)
 
     def test_moscow_time_has_the_offset_of_its_date(self):
         for time in ["2010-07-01", "2011-03-27 01:59", "2011-03-27 02:30", "2012-07-01 12:00", "2014-10-26 00:59", "2014-10-26 01:00"]:

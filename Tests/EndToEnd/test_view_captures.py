@@ -249,13 +249,14 @@ class Addresses(WithDatabase):
 
         self.becomes("m", "10")
 
-    def test_reads_warn_until_the_new_address_has_been_read(self):
+    def test_reads_fail_until_the_new_address_has_been_read(self):
         self.bounded(self.server.url())
         self.view("m", "SELECT v FROM c")
         self.view("above", "SELECT sum(v) FROM m")
 
         self.move(self.server.url("absent"))
-        self.until(lambda: all("old address" in self.read(view) for view in ("m", "above")), "both views warn")
+        for view in "m", "above":
+            self.fails(view, "old address")
         self.assertIn("old address", self.status("m", "error"))
         self.move(self.create_copy())
 
@@ -266,7 +267,7 @@ class Addresses(WithDatabase):
         self.bounded(self.server.url())
         self.append("t", (1, 1))
         self.sql.run(self.table())
-        self.view("m", "SELECT sum(c.v) FROM t JOIN c ON k = id")
+        self.sql.run("CREATE MATERIALIZED VIEW m WITH (lookup = 'once') AS SELECT sum(c.v) FROM t JOIN c ON k = id")
         self.server.sql("CREATE DATABASE copy")
         self.server.sql("CREATE TABLE b (id int PRIMARY KEY, v int, w int, day date); INSERT INTO b VALUES (1, 10)", "copy")
 
@@ -277,6 +278,16 @@ class Addresses(WithDatabase):
 
 
 class Choices(WithDatabase):
+    def test_a_table_that_is_read_once_needs_an_option_and_is_read_again_by_a_refresh(self):
+        self.sql.run(f"CREATE TABLE c WITH (connector = 'postgres', url = '{self.server.url()}', table_name = 'b')")
+        create = "CREATE MATERIALIZED VIEW m {} AS SELECT sum(a.v + c.v) FROM a JOIN c USING (id)"
+        self.refuses(create.format(""), "0A000", "c' only once")
+        self.sql.run(create.format("WITH (lookup = 'once')"))
+
+        self.server.sql("INSERT INTO b VALUES (2, 100); INSERT INTO a VALUES (2, 1000)")
+
+        self.assertEqual(self.fresh("m"), [(1120,)])
+
     def captures(self):
         jobs = serving.request(self.alive().http, "GET", "/v1/jobs").json
         return {job["view"] for job in jobs if job.get("view", "").startswith("weir.capture_") and job["state"] == "running"}

@@ -246,7 +246,7 @@ class Rebuilds(OnOneNode):
 
         self.refuses("CREATE OR REPLACE VIEW p AS SELECT v / k AS v FROM t", "55000", "zero")
 
-        self.until(lambda: self.sql.value("TABLE m") == "6" and "earlier definitions" in str(self.sql.notices), "reads warn")
+        self.until(lambda: self.sql.value("TABLE m") == "6" and "unfinished deployment" in str(self.sql.notices), "reads warn")
         self.sql.run("CREATE OR REPLACE VIEW p AS SELECT v FROM t")
         self.assertEqual((self.status("m", "warnings"), self.status("m", "error")), (None, None))
 
@@ -258,7 +258,7 @@ class Rebuilds(OnOneNode):
         self.refuses("CREATE OR REPLACE VIEW p AS SELECT v / k AS v FROM t", "55000", "zero")
 
         self.assertEqual(self.sql.value("TABLE top"), "6")
-        self.assertRegex(str(self.sql.notices), "the rebuild of its input '.*m' has not completed")
+        self.assertRegex(str(self.sql.notices), "unfinished deployment, which is waiting for .*m'")
 
     def test_a_cycle_is_refused_with_its_path(self):
         self.run_all("CREATE VIEW a AS SELECT 1 AS x", "CREATE VIEW b AS FROM a", "CREATE VIEW c AS FROM b")
@@ -367,15 +367,15 @@ class Files(OnOneNode):
 
         self.assertIn("zero", self.deploy_scaled(100, "k", check=False).stderr)
 
-        self.until(lambda: self.sql.value("TABLE scaled") == "1000", "the other rebuild ends")
-        self.assertEqual(self.sql.value("TABLE unscaled"), "10")
+        self.until(lambda: self.status("scaled") == "running", "the other rebuild ends")
+        self.assertEqual(self.sql.query("FROM scaled, unscaled"), [("10", "10")])
 
     def test_repeating_a_file_completes_its_failed_rebuild_as_the_warning_advises(self):
         self.append("t-bad", (0, 10))
         self.append("t", (5, 10))
         self.deploy_scaled(1, "1")
         self.deploy_scaled(100, "k", check=False)
-        self.until(lambda: self.sql.value("TABLE ratio") and "repeat the statement or the file" in str(self.sql.notices), "reads warn")
+        self.until(lambda: self.sql.value("TABLE ratio") and "run its file again" in str(self.sql.notices), "reads warn")
 
         self.deploy_scaled(100, "k + 5")
 

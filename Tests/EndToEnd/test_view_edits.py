@@ -4,6 +4,7 @@ import concurrent.futures
 from test_view_changes import OnOneNode
 
 BATCH = "WITH (refresh = '1 h')"
+UNFINISHED = "from before an unfinished deployment"
 
 
 class RelatedEdits(OnOneNode):
@@ -48,9 +49,12 @@ class RelatedEdits(OnOneNode):
 
         self.assertRegex(deploy(100, "k", check=False).stderr, "(?s)zero.*the statements after this one were skipped")
 
-        self.until(lambda: self.sql.value("TABLE m") == "110", "the other rebuild ends")
+        self.until(lambda: self.status("m") == "running", "the other rebuild ends")
+        self.assertEqual(self.sql.value("TABLE m"), "11")
+        self.sql.run("DROP MATERIALIZED VIEW bad")
+        self.until(lambda: self.sql.value("TABLE m") == "110", "the rest of the deployment takes effect")
 
-    def test_a_join_warns_after_the_first_of_two_edited_inputs_has_failed_until_the_file_is_restored(self):
+    def test_a_join_keeps_both_definitions_after_the_first_of_two_edited_inputs_has_failed(self):
         def deploy(factor, divisor, check=True):
             self.deploy(f"MATERIALIZED VIEW a AS SELECT v * {factor} // {divisor} AS v FROM t", f"VIEW b AS SELECT {factor} AS f",
                         "VIEW both_inputs AS SELECT v // f FROM a, b", check=check)
@@ -60,20 +64,19 @@ class RelatedEdits(OnOneNode):
 
         deploy(10, "k", check=False)
 
-        self.sql.run("TABLE both_inputs")
-        self.assertIn("its rebuild has not completed", str(self.sql.notices))
+        self.assert_unfinished("both_inputs")
         deploy(1, "1")
         self.until(lambda: self.sql.notices.clear() or (self.sql.value("TABLE both_inputs"), self.sql.notices) == ("10", []),
                    "the warning ends")
 
-    def test_a_deployment_warns_of_a_plain_view_that_loses_a_column_before_it_can_change(self):
+    def test_a_plain_view_changes_with_an_input_that_loses_its_column(self):
         def deploy(name):
             return self.deploy(f"VIEW a AS SELECT {len(name)} AS {name}", f"MATERIALIZED VIEW m AS SELECT {name} AS y FROM a",
                                f"VIEW p AS SELECT {name} + y AS z FROM a, m")
 
         deploy("x")
 
-        self.assertRegex(deploy("renamed").stderr, "p' may be unreadable until")
+        self.assertLessEqual(self.values_during(lambda: deploy("renamed"), "TABLE p"), {"2", "14"})
         self.assertEqual(self.sql.value("TABLE p"), "14")
 
     def test_a_query_between_two_definitions_sees_the_old_second_one(self):
@@ -106,6 +109,25 @@ class RelatedEdits(OnOneNode):
         self.sql.run(query)
         return " ".join(map(str, self.sql.notices))
 
+    def assert_unfinished(self, view):
+        self.assertIn(UNFINISHED, self.notices(f"TABLE {view}"))
+        self.assertEqual(self.sql.value(f"TABLE {view}"), "10")
+
+    def values_during(self, deploy, *queries):
+        """Returns the results of queries during a deployment and just after it, none of which may fail."""
+        values = set()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            deployment = pool.submit(deploy)
+            while not concurrent.futures.wait([deployment], 0.01).done:
+                values.update(map(self.sql.value, queries))
+        deployment.result()
+        return values | set(map(self.sql.value, queries))
+
+    def assert_constant(self, deploy, *queries):
+        deploy(1)
+        self.assertEqual(self.values_during(lambda: deploy(100), "TABLE top", *queries), {"10"})
+        self.assertEqual((self.sql.query("SELECT name FROM weir.views WHERE pending_job IS NOT NULL"), self.fresh("top")), ([], [(10,)]))
+
     def deploy_with_typo(self, factor, column="v", kind="VIEW"):
         return self.deploy(f"VIEW a AS SELECT v * {factor} AS v FROM t", f"{kind} b AS SELECT {column} // {factor} AS v FROM a",
                            "VIEW c AS SELECT 1 AS n", check=column == "v")
@@ -115,8 +137,8 @@ class RelatedEdits(OnOneNode):
 
         self.deploy_with_typo(100, "misspelt")
 
-        self.assertRegex(self.notices("TABLE b"), "may combine old and new definitions.*correct it and run it again")
-        self.assertEqual(self.notices("FROM a, c"), "")
+        self.assert_unfinished("b")
+        self.assertEqual((self.sql.value("TABLE a"), self.notices("TABLE c")), ("10", ""))
         self.deploy_with_typo(100)
         self.assertEqual((self.notices("TABLE b"), self.sql.value("TABLE b")), ("", "10"))
 
@@ -125,8 +147,7 @@ class RelatedEdits(OnOneNode):
 
         self.deploy_with_typo(100, "misspelt", "MATERIALIZED VIEW")
 
-        self.sql.run("REFRESH MATERIALIZED VIEW b")
-        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        self.assert_unfinished("b")
         self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
         self.until(lambda: self.notices("TABLE b") == "", "the warning ends")
         self.assertEqual(self.sql.value("TABLE b"), "10")
@@ -141,8 +162,7 @@ class RelatedEdits(OnOneNode):
 
         deploy(1, divisor="k")
 
-        self.assertEqual(self.sql.value("TABLE b"), "1000")
-        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        self.assert_unfinished("b")
         deploy(1)
         self.assertEqual((self.notices("TABLE b"), self.sql.value("TABLE b")), ("", "10"))
 
@@ -155,7 +175,7 @@ class RelatedEdits(OnOneNode):
 
         deploy(100, "k")
 
-        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        self.assert_unfinished("b")
         deploy(1)
         self.until(lambda: self.notices("TABLE b") == "", "the warning ends")
         self.assertEqual(self.sql.value("TABLE b"), "10")
@@ -166,128 +186,108 @@ class RelatedEdits(OnOneNode):
 
         self.deploy("VIEW b AS SELECT v // 1 AS v FROM a", "VIEW a AS SELECT misspelt AS v FROM t", check=False)
 
-        self.assertIn("may combine old and new definitions", self.notices("TABLE b"))
+        self.assert_unfinished("b")
 
-    def test_batch_views_warn_while_a_file_adds_an_input_between_their_edits(self):
+    def test_batch_views_keep_their_rows_while_a_file_adds_an_input_between_their_edits(self):
         def deploy(factor):
             new = [f"MATERIALIZED VIEW n {BATCH} AS SELECT {factor} AS f", "VIEW p AS FROM n"] * (factor > 1)
             self.deploy(f"MATERIALIZED VIEW a {BATCH} AS SELECT 10 * {factor} AS v", *new,
                         f"MATERIALIZED VIEW b {BATCH} AS SELECT " + ("v // f AS v FROM a, p" if new else "v FROM a"),
                         f"MATERIALIZED VIEW top {BATCH} AS FROM b")
 
-        self.assertEqual(self.silent_values(deploy), {"10"})
+        self.assert_constant(deploy)
 
-    def test_readers_warn_while_a_file_edits_a_view_before_its_input(self):
+    def test_readers_keep_their_rows_while_a_file_edits_a_view_before_its_input(self):
         def deploy(factor):
             views = [f"MATERIALIZED VIEW a AS SELECT v * {factor} AS v FROM t",
                      f"MATERIALIZED VIEW top AS SELECT v // {factor} AS v FROM a"]
             self.deploy(*(views if factor == 1 else reversed(views)))
 
-        self.assertEqual(self.silent_values(deploy), {"10"})
+        self.assert_constant(deploy)
 
-    def submission_warnings(self, view):
-        name = view if "." in view else f"{self.schema}.{view}"
-        text = f"COPY (FROM {name}) TO '{self.directory}/{name.replace('.', '-')}' (FORMAT 'debezium-json')"
-        done = self.weir("submit", self.write(f"{name}.sql", text))
-        self.cancel(done.stdout.split()[0])
-        return done.stderr
-
-    def test_a_job_warns_if_it_reads_a_view_whose_rebuild_has_failed(self):
-        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
-
-        self.deploy_with_typo(100, "v // (v - v)", "MATERIALIZED VIEW")
-
-        self.assertIn("its rebuild has not completed", self.submission_warnings("b"))
-
-    def test_a_job_warns_if_it_is_submitted_with_both_sides_of_a_deployment(self):
-        self.deploy_with_typo(1, kind="MATERIALIZED VIEW")
-        self.sql.run("CREATE VIEW p AS FROM b")
-
-        self.deploy_with_typo(100, "misspelt", "MATERIALIZED VIEW")
-
-        self.assertRegex(self.submission_warnings("p"), "may combine old and new definitions.*the job keeps the definitions")
-        self.assertNotIn("may combine", self.submission_warnings("c"))
-        self.run_all("CREATE VIEW public.p AS FROM c")
-        self.assertNotIn("may combine", self.submission_warnings("public.p"))
-
-    def test_a_read_during_a_deployment_warns_if_it_combines_both_versions(self):
-        def deploy(factor):
-            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
-                        f"VIEW plain AS SELECT v // {factor} AS v FROM scaled", "MATERIALIZED VIEW m AS SELECT v FROM plain")
+    def test_the_earlier_views_stay_current_after_a_failed_deployment(self):
+        def deploy(factor, divisor="1"):
+            self.deploy(f"MATERIALIZED VIEW low AS SELECT sum(v) * {factor} AS v, min(k) AS k FROM t",
+                        f"MATERIALIZED VIEW high AS SELECT v // {factor} // {divisor} AS v FROM low", check=divisor == "1")
 
         deploy(1)
-        silent = set()
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            deployment = pool.submit(deploy, 100)
-            while not deployment.done():
-                for view in "plain", "m":
-                    self.sql.notices.clear()
-                    value = self.sql.value(f"TABLE {view}")
-                    if not self.sql.notices:
-                        silent.add((view, value))
-        deployment.result()
 
-        self.assertEqual(silent, {("plain", "10"), ("m", "10")})
+        deploy(100, "k")
 
-    def test_a_read_warns_only_if_it_has_both_sides_of_an_unfinished_deployment(self):
+        self.assert_unfinished("high")
+        self.refuses("REFRESH MATERIALIZED VIEW low", "55000", "its deployment is waiting")
+        self.append("t", (0, 5))
+        self.until(lambda: self.sql.query("SELECT low.v, high.v FROM low, high") == [("15", "15")], "both follow their input")
+        deploy(100)
+        self.assertEqual(self.sql.query("SELECT low.v, high.v FROM low, high"), [("1500", "15")])
+
+    def test_a_job_that_is_submitted_during_a_deployment_reads_the_earlier_version(self):
+        def deploy(factor, column="v"):
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT v * {factor} AS v FROM t",
+                        f"VIEW b AS SELECT {column} // {factor} AS v FROM a", check=column == "v")
+
+        deploy(1)
+        deploy(100, "misspelt")
+
+        out = self.folder / "out"
+        job = self.write("reader.sql", f"COPY (FROM {self.schema}.b) TO '{out}' (FORMAT 'json')")
+        self.addCleanup(self.cancel, self.weir("submit", job, "--checkpoint-interval", "200ms").stdout.split()[0])
+
+        self.until(lambda: list(out.glob("part*")), "the job writes its result")
+        self.assertEqual([path.read_text() for path in out.glob("part*")], ['{"v":10}\n'])
+
+    def test_all_layers_change_at_the_same_moment(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t", f"VIEW f AS SELECT {factor} AS f",
+                        f"VIEW plain AS SELECT v // {factor} AS v FROM scaled", "MATERIALIZED VIEW top AS SELECT v FROM plain",
+                        "VIEW both_inputs AS SELECT v // f FROM scaled, f")
+
+        self.assert_constant(deploy, "TABLE plain", "TABLE both_inputs", "SELECT plain.v + top.v - 10 FROM plain, top")
+
+    def test_a_plain_view_keeps_its_definition_while_another_view_of_its_deployment_is_built(self):
         def deploy(factor, count):
             self.deploy(f"MATERIALIZED VIEW slow AS SELECT max(i % 2) * {factor} AS v FROM range({count}) r(i)",
-                        f"VIEW quick AS SELECT {factor} AS f", "VIEW other AS SELECT 1 AS g",
-                        "VIEW ratio AS SELECT v / f AS r FROM slow, quick", check=False)
-
-        def notices(query):
-            self.sql.notices.clear()
-            self.sql.run(query)
-            return str(self.sql.notices)
+                        f"VIEW quick AS SELECT {factor} AS f", "VIEW ratio AS SELECT v / f AS r FROM slow, quick", check=False)
 
         deploy(1, 2)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             pool.submit(deploy, 10, 10**13)
             try:
-                self.until(lambda: self.sql.value("TABLE quick") == "10", "the plain view changes")
+                self.until(lambda: self.status("slow", "pending_job") is not None, "the rebuild starts")
 
-                for query in "TABLE ratio", "TABLE ratio", "FROM slow, quick":
-                    self.assertRegex(notices(query), "may combine old and new definitions.*quick.* has changed.*slow", query)
-                for query in "TABLE slow", "TABLE quick", "FROM slow, other":
-                    self.assertEqual(notices(query), "[]", query)
+                self.assertEqual((self.notices("TABLE ratio"), self.sql.query("FROM slow, quick, ratio")), ("", [("1", "1", "1")]))
             finally:
                 deploy(10, 2)
 
-        self.assertEqual((notices("TABLE ratio"), self.sql.value("TABLE ratio")), ("[]", "1"))
+        self.assertEqual(self.sql.query("FROM slow, quick, ratio"), [("10", "10", "1")])
 
-    def silent_values(self, deploy):
-        """Returns what the view top shows without a warning, from the start of a deployment until it shows 10 again."""
-        def read():
-            self.sql.notices.clear()
-            return self.sql.value("TABLE top"), bool(self.sql.notices)
+    def test_an_unchanged_layer_passes_the_new_rows_to_a_rebuilt_one(self):
+        def deploy(factor):
+            self.deploy(f"MATERIALIZED VIEW low AS SELECT sum(v) * {factor} AS v FROM t",
+                        "MATERIALIZED VIEW middle WITH (freshness = '60 s') AS SELECT max(v) AS v FROM low",
+                        f"MATERIALIZED VIEW top AS SELECT v // {factor} AS v FROM middle",
+                        f"MATERIALIZED VIEW batch {BATCH} AS SELECT v // {factor} AS v FROM middle",
+                        f"VIEW plain AS SELECT v // {factor} AS v FROM middle")
 
-        deploy(1)
-        results = set()
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            deployment = pool.submit(deploy, 100)
-            while not deployment.done():
-                results.add(read())
-        deployment.result()
-        self.until(lambda: results.add(result := read()) or result == ("10", False), "the warning ends")
-        return {value for value, has_warned in results if not has_warned}
+        self.assert_constant(deploy, "TABLE batch", "TABLE plain")
 
-    def test_an_unchanged_layer_warns_until_it_has_left_the_mixed_rows_of_its_input(self):
+    def test_an_unchanged_layer_never_has_mixed_rows(self):
         def deploy(factor):
             self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
                         f"MATERIALIZED VIEW m AS SELECT v // {factor} AS v FROM scaled",
                         "MATERIALIZED VIEW top WITH (freshness = '2 s') AS SELECT sum(v) AS v FROM m")
 
-        self.assertEqual(self.silent_values(deploy), {"10"})
+        self.assert_constant(deploy)
 
-    def test_an_unchanged_join_warns_until_it_has_applied_both_of_its_replaced_inputs(self):
+    def test_an_unchanged_join_applies_both_of_its_replaced_inputs_at_once(self):
         def deploy(factor):
-            self.deploy(f"MATERIALIZED VIEW a AS SELECT k, v * {factor} AS v FROM t",
-                        f"MATERIALIZED VIEW b AS SELECT k, k + {factor} AS f FROM t",
+            self.deploy(f"MATERIALIZED VIEW a AS SELECT k, sum(v) * {factor} AS v FROM t GROUP BY k",
+                        f"MATERIALIZED VIEW b AS SELECT k, count(*) * {factor} AS f FROM t GROUP BY k",
                         "MATERIALIZED VIEW top AS SELECT v // f AS v FROM a JOIN b USING (k)")
 
-        self.assertEqual(self.silent_values(deploy), {"10"})
+        self.assert_constant(deploy)
 
-    def test_a_repeated_file_warns_until_it_has_completed_the_failed_one(self):
+    def test_readers_keep_the_first_version_until_a_repeated_file_has_completed_the_failed_one(self):
         def deploy(factor, count=2, divisor=1):
             self.deploy(f"VIEW quick AS SELECT {factor} AS f",
                         f"MATERIALIZED VIEW slow AS SELECT max(i % 2) * {factor} // (min(i) + {divisor}) AS v FROM range({count}) r(i)",
@@ -299,14 +299,12 @@ class RelatedEdits(OnOneNode):
             pool.submit(deploy, 10, 10**13)
             try:
                 self.until(lambda: self.status("slow", "pending_job") is not None, "the second rebuild starts")
-                self.sql.notices.clear()
 
-                self.assertEqual(self.sql.value("TABLE ratio"), "0")
-                self.assertIn("may combine old and new definitions", str(self.sql.notices))
+                self.assertEqual(self.sql.query("FROM ratio, quick"), [("1", "1")])
             finally:
                 deploy(10)
 
-    def test_a_layer_that_keeps_its_state_after_a_failed_file_warns_until_it_has_applied_the_corrected_one(self):
+    def test_a_layer_that_keeps_its_state_after_a_failed_file_is_right_after_the_corrected_one(self):
         def deploy(factor, divisor="1"):
             self.deploy(f"MATERIALIZED VIEW a AS SELECT k, v * {factor} AS v FROM t",
                         f"MATERIALIZED VIEW b AS SELECT k, {factor} // {divisor} AS f FROM t",
@@ -319,10 +317,9 @@ class RelatedEdits(OnOneNode):
 
         deploy(100)
 
-        self.sql.notices.clear()
-        self.assertTrue(self.sql.value("TABLE top") == "10" or "may not have applied the rebuild" in str(self.sql.notices))
+        self.assertEqual(self.sql.value("TABLE top"), "10")
 
-    def test_a_transaction_warns_if_a_new_plain_view_reads_the_rows_that_it_holds(self):
+    def test_a_transaction_fails_if_a_new_plain_view_reads_the_rows_that_it_holds(self):
         def deploy(factor):
             self.deploy(f"MATERIALIZED VIEW scaled AS SELECT v * {factor} AS v FROM t",
                         f"VIEW plain AS SELECT v // {factor} AS v FROM scaled")
@@ -333,7 +330,6 @@ class RelatedEdits(OnOneNode):
 
         deploy(100)
 
-        self.until(lambda: self.sql.value("TABLE plain") == "0", "the connection has the new definition")
-        self.assertIn("may combine its earlier rows with new definitions; repeat the transaction", str(self.sql.notices))
+        self.refuses("TABLE plain", "40001", "the old and the new definitions")
         self.sql.run("ROLLBACK")
         self.assertEqual(self.sql.value("TABLE plain"), "10")

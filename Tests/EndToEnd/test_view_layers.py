@@ -166,6 +166,21 @@ class Layers(WithTotals):
         self.append("t", (1, 1))
         self.until(lambda: self.sql.value("TABLE priced") == "180", "the view still follows its input")
 
+    def test_a_refresh_rebuilds_a_view_of_a_stream_only_if_its_bounded_table_has_changed(self):
+        path = self.write("prices.csv", "k,rate\n1,2\n")
+        self.append("t-old", (1, 1))
+        self.sql.run(f"CREATE MATERIALIZED VIEW priced AS SELECT sum(v * rate) FROM t JOIN '{path}' USING (k)")
+        job = self.status("priced", "job")
+        self.assertEqual((self.fresh("priced"), self.status("priced", "job")), ([(12,)], job))
+
+        path.write_text("k,rate\n1,30\n")
+
+        self.assertEqual(self.fresh("priced"), [(180,)])
+        (self.folder / "t-old.jsonl").unlink()
+        self.assertEqual(self.fresh("priced"), [(180,)])
+        path.write_text("k,rate\n1,40\n")
+        self.refuses("REFRESH MATERIALIZED VIEW priced", "55000", "prices.csv")
+
     def test_a_join_has_the_random_values_of_its_input(self):
         self.run_all("CREATE MATERIALIZED VIEW raw AS FROM t", "CREATE MATERIALIZED VIEW tagged AS SELECT k, random() AS r FROM raw")
 
@@ -344,24 +359,28 @@ class Time(OnOneNode):
 
         self.until(lambda: not self.sql.query("TABLE active"), "the row leaves")
 
-    def test_reads_warn_of_a_condition_that_is_not_updated(self):
-        self.add(-60)
+    def test_a_use_of_the_current_time_that_would_not_be_updated_is_refused(self):
         for query in ["SELECT k FROM t WHERE extract(hour FROM ts) = extract(hour FROM now())",
                       "SELECT k FROM t WHERE ts > (SELECT now())", "WITH c AS (SELECT now() AS n) SELECT k FROM t, c WHERE ts > n",
                       "SELECT k FROM (SELECT *, now() AS n FROM t) WHERE ts > n", "SELECT list_filter([ts], x -> x > now()) FROM t",
-                      "SELECT k FROM t WHERE date_diff('second', ts, now()) IN (-1, 0, 1, 2)"]:
-            self.run_all("DROP MATERIALIZED VIEW IF EXISTS m", f"CREATE MATERIALIZED VIEW m AS {query}")
-            self.sql.notices.clear()
+                      "SELECT k FROM t WHERE date_diff('second', ts, now()) IN (-1, 0, 1, 2)",
+                      "SELECT k FROM t WHERE abs(epoch(now() - ts)) < 5", "SELECT now() - ts AS age FROM t", "SELECT k, now() FROM t",
+                      "SELECT k, now() - ts AS age FROM t WHERE ts > now() - INTERVAL '1 hour'"]:
+            self.refuses(f"CREATE MATERIALIZED VIEW m AS {query}", "0A000", "cannot follow the current time")
 
-            self.until(lambda: self.sql.run("TABLE m") and "rows do not expire" in str(self.sql.notices), f"reads of {query} warn")
-
-    def test_a_check_warns_of_rows_that_will_not_expire(self):
+    def test_a_check_refuses_rows_that_would_not_expire(self):
         path = self.write("lasting.sql", f"CREATE MATERIALIZED VIEW m AS SELECT k FROM {self.schema}.t WHERE ts > (SELECT now())")
 
-        self.assertIn("rows do not expire", self.weir("check", path).stderr)
+        done = self.weir("check", path, check=False)
 
-    def test_a_time_of_arrival_is_no_cause_for_a_warning(self):
-        self.sql.run("CREATE MATERIALIZED VIEW m AS SELECT k, now() AS seen FROM t WHERE k > 0")
+        self.assertEqual((done.returncode, "cannot follow the current time" in done.stdout + done.stderr), (2, True))
+
+    def test_a_view_can_have_the_time_of_arrival(self):
+        self.sql.run(f"""CREATE TABLE u (k INT, seen AS CURRENT_TIMESTAMP, WATERMARK FOR seen AS seen)
+                         WITH (path = '{self.folder}/t*.jsonl', follow = true)""")
+
+        self.run_all("CREATE MATERIALIZED VIEW m AS FROM (SELECT ts, PROCTIME() - ts AS delay FROM t) WHERE ts > now() - INTERVAL '1 h'",
+                     "CREATE MATERIALIZED VIEW n AS FROM u")
 
         self.assertEqual(self.status("m", "health"), "healthy")
 

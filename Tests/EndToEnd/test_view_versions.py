@@ -97,18 +97,17 @@ class Queries(WithSums):
         read()
         self.assert_equal_pairs(read)
 
-    def test_a_transaction_is_warned_if_its_version_of_another_view_is_gone(self):
+    def test_a_transaction_fails_if_its_version_of_another_view_is_gone(self):
         self.sums()
         self.run_all("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE sum_a")
         self.server.sql("BEGIN; UPDATE a SET v = 11; UPDATE b SET v = 11; COMMIT")
         self.connect().run(f"REFRESH MATERIALIZED VIEW {self.schema}.sum_b")
-        self.sql.notices.clear()
 
-        self.sql.run("TABLE sum_b; COMMIT")
+        self.refuses("TABLE sum_b", "40001", "no longer available")
 
-        self.assertIn("repeat the transaction", str(self.sql.notices))
+        self.sql.run("ROLLBACK")
 
-    def test_a_transaction_is_warned_if_all_views_of_its_database_were_created_again(self):
+    def test_a_transaction_fails_if_all_views_of_its_database_were_created_again(self):
         self.sums()
         self.run_all("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE sum_a")
         other = self.connect()
@@ -116,9 +115,9 @@ class Queries(WithSums):
         self.until(lambda: not self.slots(), "the capture is gone")
         other.run("CREATE MATERIALIZED VIEW sum_b AS SELECT sum(v) FROM b")
 
-        self.sql.run("TABLE sum_b; COMMIT")
+        self.refuses("TABLE sum_b", "40001", "has been dropped")
 
-        self.assertIn("has been dropped; repeat the transaction", str(self.sql.notices))
+        self.sql.run("ROLLBACK")
 
     def test_a_batch_view_of_two_views_sees_whole_transactions(self):
         self.sums(slow="2 s")
@@ -222,6 +221,8 @@ class Delays(WithSums):
 
         other.run(f"SET search_path = {self.schema}; {GAP}")
         self.assertRegex(str(other.notices), "sum_b' has not caught up.*SET allow_skew = true")
+        other.run("TABLE sum_a")
+        self.assertRegex(str(other.error(GAP)), "55000.*sum_b' has not caught up")
         other.notices.clear()
         other.run("SET allow_skew = true")
 

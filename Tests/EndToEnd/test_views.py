@@ -233,7 +233,42 @@ class LongViews(WithViews):
         self.until(lambda: self.rows("TABLE live") == [("500",)], "a new snapshot has the values")
         self.until(lambda: self.status("live", "error") is None, "the warning ends")
 
-    def test_reads_warn_of_an_edited_file_but_not_of_a_rotated_one(self):
+    def fails(self, view, words):
+        def has_failed():
+            try:
+                self.sql.run(f"TABLE {view}")
+            except pgwire.Error as error:
+                return error.sqlstate == "55000" and words in str(error)
+
+        self.until(has_failed, f"reads of {view} fail with {words}")
+
+    def correct(self, name, *rows):
+        self.append("draft", *rows)
+        (self.directory / "draft.jsonl").rename(self.directory / f"{name}.jsonl")
+
+    def test_the_views_of_a_corrected_file_are_rebuilt(self):
+        self.start()
+        self.follow("orders", (1, 100), (2, 2000), (3, 300))
+        self.sql.run("CREATE MATERIALIZED VIEW copied AS FROM orders; CREATE MATERIALIZED VIEW total AS SELECT sum(v) FROM copied")
+
+        self.correct("orders", (1, 100), (2, 200), (3, 300))
+
+        self.until(lambda: self.rows("TABLE total") == [("600",)], "both layers are rebuilt")
+
+    def test_the_view_of_a_corrected_file_fails_if_other_input_is_gone(self):
+        self.start()
+        self.append("sales-old", (0, 1))
+        self.follow("sales", (1, 100), (2, 2000), (3, 300))
+        self.sql.run("CREATE MATERIALIZED VIEW total AS SELECT sum(v) FROM sales")
+        (self.directory / "sales-old.jsonl").unlink()
+
+        self.correct("sales", (1, 100), (2, 200), (3, 300))
+
+        self.fails("total", "could not rebuild it")
+        self.sql.run("SET allow_stale = true")
+        self.assertEqual(self.sql.value("TABLE total"), "2401")
+
+    def test_reads_fail_after_a_file_is_replaced_but_not_after_it_is_rotated(self):
         self.start()
         for name in "rotated", "overwritten", "edited":
             self.follow(name, (len(name), 1))
@@ -243,15 +278,17 @@ class LongViews(WithViews):
         self.sql.run("REFRESH MATERIALIZED VIEW rotated_rows")
         rotated.unlink()
         self.write("overwritten.jsonl", '{"k": 1, "v": 2}\n')
-        self.until(lambda: self.rows("TABLE overwritten_rows") and "overwritten.jsonl" in str(self.sql.notices), "a warning")
-        self.write("draft", '{"k": 1, "v": 3}\n').rename(self.directory / "edited.jsonl")
-        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "a warning")
+        self.fails("overwritten_rows", "overwritten.jsonl")
+        self.sql.run("CREATE MATERIALIZED VIEW above AS SELECT count(*) FROM edited_rows")
+        self.correct("edited", (1, 3))
+        for view in "edited_rows", "above":
+            self.fails(view, "edited.jsonl")
+        self.assertIn("edited.jsonl", self.status("edited_rows", "error"))
         self.assertIsNone(self.status("rotated_rows", "error"))
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW edited_rows WITH (allow_partial = true) AS FROM edited")
         self.assertEqual((self.sql.query("TABLE edited_rows"), self.status("edited_rows", "error")), ([("1", "3")], None))
-        self.sql.notices.clear()
         self.write("edited.jsonl", '{"k": 1, "v": 4}\n')
-        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "another warning")
+        self.until(lambda: self.rows("TABLE edited_rows") == [("1", "4")], "the view is rebuilt, because it allows that")
 
     def test_a_table_declares_whether_its_files_rotate(self):
         self.start()
@@ -261,9 +298,9 @@ class LongViews(WithViews):
             self.sql.run(f"CREATE MATERIALIZED VIEW {name}_rows AS FROM {name}")
             path.rename(f"{path}.{suffix}")
             self.write(path.name, '{"k": 2}\n')
-            self.until(lambda name=name: len(self.rows(f"TABLE {name}_rows")) == 2, "both versions")
 
-        self.until(lambda: self.rows("TABLE fixed_rows") and "was rewritten" in str(self.sql.notices), "a warning")
+        self.until(lambda: len(self.rows("TABLE logged_rows")) == 2, "both versions")
+        self.fails("fixed_rows", "was rewritten")
         self.assertIsNone(self.status("logged_rows", "error"))
 
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
@@ -324,9 +361,10 @@ class LongViews(WithViews):
         self.weir("data", "restore", self.directory / "saved")
         self.refuses("TABLE live", "55000", "the secret 'db'")
         self.sql.run(secret)
-        self.until(lambda: self.rows("TABLE copied") and self.rows("TABLE partial"), "the views are rebuilt")
-        self.assertEqual(self.sql.value("TABLE copied"), "3")
-        self.assertIn("rebuilt from incomplete input", str(self.sql.notices))
+        self.until(lambda: self.rows("TABLE copied") == [("3",)], "the views are rebuilt")
+        self.fails("partial", "rebuilt from incomplete input")
+        self.sql.run("ALTER MATERIALIZED VIEW partial SET (allow_partial = true)")
+        self.assertEqual(self.sql.value("TABLE partial"), "1")
 
         slots = "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"
         self.assertEqual(len(server.sql(slots)), 1)

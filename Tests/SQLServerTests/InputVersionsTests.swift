@@ -46,7 +46,7 @@ private struct Graph {
         defer { self.views[index].core = core }
         guard self.views[index].commit == nil, !core.release(now: self.now).isEmpty else { return }
         let versions = core.current.compactMap { $0?.version }
-        #expect(CommonVersion.lagging(among: versions).isEmpty || core.isSkewed && self.views[1].core == nil)
+        #expect(CommonVersion.lagging(among: versions).isEmpty)
         core.noteBarrier()
         self.views[index].input.advanceVersion(
             to: SourceVersion(combining: versions),
@@ -82,9 +82,9 @@ private struct Graph {
 }
 
 @Suite struct InputVersionsTests {
-    @Test(arguments: Seeds.first(8) + [25], [1, 2])
-    func `every view keeps advancing while its origins change`(seed: UInt64, origins: Int) {
-        var graph = Graph.random(seed: seed, origins: origins)
+    @Test(arguments: Seeds.first(8) + [25])
+    func `every view keeps advancing while its origin changes`(seed: UInt64) {
+        var graph = Graph.random(seed: seed, origins: 1)
 
         graph.run(milliseconds: 120_000, writes: true)
 

@@ -14,6 +14,7 @@ private struct ModelCluster {
     var present = (1...3).map { ReplicaID(node: $0) }
     var now: Int64 = 0
     var slotCount = 1
+    var corrected: Set<String> = []
     private var index: UInt64 = 0
 
     @discardableResult
@@ -25,6 +26,7 @@ private struct ModelCluster {
     mutating func create(_ name: String, isStreaming: Bool = true) throws {
         self.index += 1
         var view = StoredObject(.materializedView, name: name, Definition(text: "\(self.index)"))
+        view.definition.traits = RowTraits()
         var generation = Generation(id: "g\(self.index)", script: "SELECT 1", definition: view.definition)
         (generation.isStreaming, generation.createdAt) = (isStreaming, self.now)
         generation.options.refreshMilliseconds = isStreaming ? nil : 10_000
@@ -41,7 +43,9 @@ private struct ModelCluster {
 
     func steps(seeing jobs: JobCatalog? = nil) -> [ViewReconciler.Step] {
         var reconciler = ViewReconciler(catalog: self.views, jobs: jobs ?? self.jobs) { _, _ in "" }
-        (reconciler.slotCount, reconciler.present) = (self.slotCount, self.present)
+        (reconciler.slotCount, reconciler.present, reconciler.corrected) = (
+            self.slotCount, self.present, self.corrected
+        )
         reconciler.members = (1...5).map { ReplicaID(node: $0) }
         for job in reconciler.jobs where !job.isRetired {
             reconciler.verdicts[job.generation] =
@@ -125,6 +129,22 @@ struct ViewReconcilerTests {
         let reader = try #require(cluster.views[.relation("reader")])
         #expect(started.map(\.generation) == ["new-input"] && reader.pending == nil)
         #expect((reader.current?.id == "new-reader") != inputFails && reader.current?.isOutdated == inputFails)
+    }
+
+    @Test func `a view over corrected input is rebuilt, with a pause after a failure`() throws {
+        var cluster = ModelCluster()
+        try cluster.create("v")
+        try cluster.settle()
+        cluster.corrected = Set(cluster.generations.map(\.id))
+
+        for _ in 0..<2 { for step in cluster.steps() { try cluster.perform(step) } }
+        try cluster.run(try #require(cluster.jobs.generationJobs.last), fails: true)
+        try cluster.settle()
+        #expect(Set(cluster.generations.map(\.id)) == cluster.corrected)
+        cluster.now += 10_000
+        try cluster.settle()
+
+        #expect(cluster.generations.count == 1 && cluster.corrected.isDisjoint(with: cluster.generations.map(\.id)))
     }
 
     @Test(arguments: Seeds.first(20))

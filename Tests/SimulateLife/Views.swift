@@ -120,9 +120,9 @@ final class Views: Pipeline {
 
     private func readBothViews() {
         guard let answer = self.cluster.query(Self.bothViews), let rows = answer.rows, !self.life.hasEnded,
-            answer.notices?.isEmpty != false, Set(rows.map(\.key)).count != rows.count
+            Set(rows.map(\.key)).count != rows.count
         else { return }
-        self.world.violate("a query of related views sees one version, or warns", rows.json)
+        self.world.violate("a query of related views sees one version", rows.json)
     }
 
     func observe() {

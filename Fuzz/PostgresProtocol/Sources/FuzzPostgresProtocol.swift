@@ -43,6 +43,9 @@ private final class EchoBackend: ConnectionBackend {
     func set(_ name: String, to value: String) {}
     func publish(_ settings: [String: String]) {}
     func dropTemporaryObjects() {}
+    func addMark() {}
+    func rollBack(toMark index: Int) {}
+    func removeMarks(from index: Int) {}
     func adopt(holdsSnapshots: Bool, hasChosenDialect: Bool) {}
     func takeNotices() -> [(isWarning: Bool, message: String)] { [] }
     func sqlState(of error: QueryError) -> String { error.code }

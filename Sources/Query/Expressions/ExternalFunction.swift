@@ -26,15 +26,19 @@ package final class ExternalFunction: Hashable, Sendable {
     /// The canonical text of a user-defined function's body.
     package let source: String?
 
+    /// Whether the function is the clock, and the query has asked for the time at which a row arrives.
+    let isArrivalTime: Bool
+
     package init(
         _ name: String,
         isVolatile: Bool,
         body: Expression? = nil,
         source: String? = nil,
+        isArrivalTime: Bool = false,
         makeKernel: @escaping @Sendable () -> Kernel
     ) {
         self.name = name
-        (self.body, self.source) = (body, source)
+        (self.body, self.source, self.isArrivalTime) = (body, source, isArrivalTime)
         self.isVolatile = isVolatile
         self.makeKernel = makeKernel
         self.zones = nil
@@ -44,7 +48,7 @@ package final class ExternalFunction: Hashable, Sendable {
         self.name = name
         self.isVolatile = false
         self.makeKernel = { preconditionFailure("a built-in function has its kernel in the function table") }
-        (self.body, self.source) = (nil, nil)
+        (self.body, self.source, self.isArrivalTime) = (nil, nil, false)
         self.zones = zones
     }
 

@@ -76,6 +76,9 @@ final class Binder {
     /// Whether `now()` stands for the time of the queries that will read the column that is being declared.
     var defersClock = false
 
+    /// Whether `now()` is the column of a watermark, and therefore means `PROCTIME()`.
+    var bindsWatermark = false
+
     /// Whether the date `infinity` has caused an error that the enclosing comparisons cannot avoid.
     var hasMisplacedInfinity = false
 

@@ -1,5 +1,5 @@
 package import Columns
-internal import Expressions
+package import Expressions
 package import SQLSyntax
 
 /// The tables and views of a session, with case-insensitive names.
@@ -73,6 +73,9 @@ package struct TableDefinition: Sendable {
 
     var dialect = Dialect.weir
 
+    /// The order in which the computed columns read a date such as `02/03/2024`.
+    package internal(set) var dateOrder = DateOrder.monthFirst
+
     /// The type modifiers of the fields, by name.
     var modifiers: [String: TypeModifier] = [:]
 
@@ -98,6 +101,9 @@ package struct ViewDefinition: Sendable {
 
     /// The search path at the time of the definition.
     package var searchPath: [String] = []
+
+    /// The order of dates at the time of the definition.
+    var dateOrder = TimeContext.current.dateOrder
 }
 
 extension ViewDefinition {

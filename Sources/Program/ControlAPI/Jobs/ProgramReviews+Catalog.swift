@@ -15,13 +15,9 @@ extension ProgramReviews {
     func viewWarnings(about program: JobSubmission) async throws -> [String] {
         try await self.onThread {
             let pinned = PinnedObjects(in: program.source)
-            guard !pinned.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
-            let now: Int64 = SystemWallClock().millisecondsSince1970
-            let mixed: String? = catalog.warningOfMixedDefinitions(copiedInto: program.source, now: now)
-            guard !pinned.catalog.materializedViews.isEmpty else { return [mixed].compactMap(\.self) }
+            guard !pinned.catalog.materializedViews.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
             let connectors = self.runtime.connectors(program.runParameters)
-            let skew: String? = SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors)
-            return [mixed, skew].compactMap(\.self)
+            return [SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors)].compactMap(\.self)
         }
     }
 
@@ -40,7 +36,7 @@ extension ProgramReviews {
             guard hasAccess, !isPinned, source.mayUseCatalog else { return program.source }
             do {
                 let connectors = self.runtime.connectors(program.runParameters)
-                return try source.pinning(self.catalog.latest(), connectors: connectors)
+                return try source.pinning(self.catalog.latest().published, connectors: connectors)
             } catch let failure as QueryFailure {
                 throw Problem(.unprocessableContent, failure.text)
             } catch {

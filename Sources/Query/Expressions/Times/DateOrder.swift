@@ -6,6 +6,8 @@ package enum DateOrder: String, CaseIterable, Sendable {
     case dayFirst = "DMY"
     case yearFirst = "YMD"
 
+    package static let setting: String = "datestyle"
+
     /// The functions that convert text to the ISO form before a cast, because casts expect the month first.
     static let functions: [ScalarFunction] = [DateOrder.dayFirst, .yearFirst].map { order in
         ScalarFunction(order.rawValue, [.text], .text, [.fallible], .text { order.convert($0, &$1) })
@@ -52,16 +54,12 @@ package enum DateOrder: String, CaseIterable, Sendable {
 }
 
 extension TimeContext {
-    /// Binds the definition of a table or view, whose meaning must not depend on the date order of its reader.
-    package static func inDefinition<Value>(_ body: () throws(QueryError) -> Value) throws(QueryError) -> Value {
+    /// Binds the definition of a table or view in the order of its author, whatever that of its reader is.
+    package static func inDefinition<Value>(
+        _ order: DateOrder,
+        _ body: () throws(QueryError) -> Value
+    ) throws(QueryError) -> Value {
         var context = self.current
-        return try exchange(&context.dateOrder, with: .monthFirst) == .monthFirst ? body() : context.apply(body)
-    }
-
-    /// The warning for a new definition, if the session has another date order than definitions have.
-    package var definitionWarning: QueryError? {
-        guard self.dateOrder != .monthFirst else { return nil }
-        let message = "a definition ignores DateStyle, and reads a date such as '02/03/2024' with the month first"
-        return QueryError("date-order", message, help: "use to_date(text, 'DD/MM/YYYY') for another order")
+        return try exchange(&context.dateOrder, with: order) == order ? body() : context.apply(body)
     }
 }

@@ -8,6 +8,13 @@ extension Expression {
     /// Whether the value depends on the processing time.
     package var readsClock: Bool { self.contains(where: \.isClockItself) }
 
+    /// Whether it does so through a function such as `now()`, as opposed to `PROCTIME()`.
+    package var readsCurrentTime: Bool {
+        self.contains {
+            if case .external(let function) = $0.kind { $0.isClockItself && !function.isArrivalTime } else { false }
+        }
+    }
+
     /// Whether the value depends only on the processing time, and rises with it.
     ///
     /// Months and time zones can make it fall back briefly, by at most a day.

@@ -289,7 +289,7 @@ extension Binder {
         defer { self.dialect = dialect }
         do {
             try self.loadStoredFunctions(for: view.source[view.query.range])
-            return try TimeContext.inDefinition { () throws(QueryError) in
+            return try TimeContext.inDefinition(view.dateOrder) { () throws(QueryError) in
                 try self.renamed(self.withAliasNames(self.query(view.query, outer: nil)), to: view.columns)
             }
         } catch {

@@ -82,7 +82,7 @@ extension Binder {
         if name.key == "pg_typeof", arguments.count == 1 {
             return .literal(.text(arguments[0].type.postgresName), .text)
         }
-        if name.key == "proctime", arguments.isEmpty { return self.runningClock(at: range) }
+        if name.key == "proctime", arguments.isEmpty { return self.runningClock(isArrivalTime: true, at: range) }
         if name.key == Expression.watermarkFunction { return try .makeWatermark(arguments, at: range) }
         for index in arguments.indices where name.key == "concat" || name.key == "concat_ws" {
             arguments[index] = try self.arrayText(arguments[index], syntax, scope) ?? arguments[index]
@@ -136,13 +136,17 @@ extension Binder {
         guard self.context.clock != nil else {
             throw .unsupportedSyntax("\(name) in this stream", "use the event time of the row", at: range)
         }
-        return try self.converted(self.runningClock(at: range), to: time.type, at: range)
+        return try self.converted(
+            self.runningClock(isArrivalTime: self.bindsWatermark, at: range),
+            to: time.type,
+            at: range
+        )
     }
 
     /// Returns an expression for the processing time, which is evaluated for each row.
-    func runningClock(at range: Range<Int>) -> Expression {
+    func runningClock(isArrivalTime: Bool, at range: Range<Int>) -> Expression {
         let clock = self.context.clock
-        let function = ExternalFunction("now", isVolatile: true) {
+        let function = ExternalFunction("now", isVolatile: true, isArrivalTime: isArrivalTime) {
             { batch throws(QueryError) in
                 guard let clock else {
                     throw .unsupportedSyntax("the value of PROCTIME() in this job", "select other columns", at: range)

@@ -35,11 +35,12 @@ extension Binder {
             self.defersClock = position > timePosition
             let scope = self.makeScope(ColumnList(columns), parent: nil, clause: Clause(name: "a computed column"))
             guard scope.list.matches(name).isEmpty else { throw .duplicate("column", name) }
+            let hidClock: Bool = self.context.record.hidesClock
             var bound = try self.withoutAttachments(self.clauseExpression(value, scope), value, scope)
             if name.key == syntax.watermark?.column.key, !bound.readsColumns {
                 // A watermark on CURRENT_TIMESTAMP means the time of each row, and not that of this statement.
-                self.isUnbounded = true
-                defer { self.isUnbounded = false }
+                (self.isUnbounded, self.bindsWatermark, self.context.record.hidesClock) = (true, true, hidClock)
+                defer { (self.isUnbounded, self.bindsWatermark) = (false, false) }
                 bound = try self.clauseExpression(value, scope)
             }
             columns.append(ScopeColumn(name: name.text, value: bound))
@@ -123,7 +124,8 @@ extension Binder {
     private func resolvingClock(in value: Expression, at range: Range<Int>) -> Expression {
         if case .external(let function) = value.kind, function.name == Self.deferredClockName {
             return self.isUnbounded
-                ? self.runningClock(at: range) : .literal(.int64(self.context.nowMicroseconds), .timestamptz)
+                ? self.runningClock(isArrivalTime: true, at: range)
+                : .literal(.int64(self.context.nowMicroseconds), .timestamptz)
         }
         var copy = value
         copy.arguments = value.arguments.map { self.resolvingClock(in: $0, at: range) }

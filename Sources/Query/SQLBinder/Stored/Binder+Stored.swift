@@ -47,7 +47,7 @@ extension Binder {
         case .definition(let statement):
             if case .createView(_, let columns, let query) = statement.kind {
                 var view = ViewDefinition(name: found.name, columns: columns, query: query, source: statement.source)
-                (view.dialect, view.searchPath) = (found.dialect, found.searchPath)
+                (view.dialect, view.searchPath, view.dateOrder) = (found.dialect, found.searchPath, found.dateOrder)
                 relation = try self.relation(of: view, found, at: name)
             } else {
                 relation = try self.relation(ofTable: found, at: name)
@@ -92,7 +92,9 @@ extension Binder {
                 // The definition must not depend on the tables that the statement has bound before it.
                 let binder = Binder(self.context, source: statement.source)
                 (binder.fixedSchema, binder.dialect) = (found.inferred, found.dialect)
-                return try binder.createTable(Name(found.name, at: statement.range), syntax)
+                return try TimeContext.inDefinition(found.dateOrder) { () throws(QueryError) in
+                    try binder.createTable(Name(found.name, at: statement.range), syntax)
+                }
             }
             if case .createTable(let table, nil) = bound { return table }
         }

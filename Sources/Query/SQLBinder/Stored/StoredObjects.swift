@@ -1,4 +1,5 @@
 package import Columns
+package import Expressions
 package import SQLSyntax
 
 /// The stored catalog as one statement sees it, which the binder consults for names that the session does not define.
@@ -51,6 +52,7 @@ package struct StoredRelation {
     package var inferred: RowSchema?
     package var dialect = Dialect.weir
     package var searchPath: [String] = []
+    package var dateOrder = DateOrder.monthFirst
 
     package init(_ name: String, _ content: Content, fields: [Field]) {
         (self.name, self.content, self.fields) = (name, content, fields)

@@ -1,3 +1,4 @@
+internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import DataService
@@ -194,10 +195,10 @@ package final class ProgramSession: Sendable {
 
     private func prepare(_ source: SourceFile, _ run: RunOptions, _ files: ClusterFiles?) -> (any RunnableProgram)? {
         let connectors = FileClusterScope.run(in: files) { self.runtime.connectors(run.parameters) }
-        let views: WorkerViews = self.views
+        let (views, name): (WorkerViews, String) = (self.views, source.name)
         guard JobSubmission.isSQL(name: source.name) else {
             var run = run
-            run.viewFeeds = views.feed
+            run.viewFeeds = { view throws(QueryError) in try views.feed(of: view, forJob: name) }
             let checked = Frontend.check(source, connectors: self.runtime.checking).program
             return checked.map { LocalProgram($0, connectors: connectors, options: run, observer: self.report) }
         }
@@ -205,7 +206,8 @@ package final class ProgramSession: Sendable {
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster, options.batchCluster) = (true, run.cluster, run.batchCluster)
-        (options.viewTables, options.viewFeeds) = (views.table, views.feed)
+        options.viewTables = { view throws(QueryError) in try views.table(of: view, forJob: name) }
+        options.viewFeeds = { view throws(QueryError) in try views.feed(of: view, forJob: name) }
         options.viewProvider = views.provider
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)

@@ -139,7 +139,7 @@ extension CatalogState {
     package func readers(ofCapture name: String) -> [(view: StoredObject, generation: Generation)] {
         var found: [(view: StoredObject, generation: Generation)] = []
         for view in self.materializedViews where !view.isCapture {
-            for case let generation? in [view.current, view.pending]
+            for case let generation? in [view.earlier?.generation, view.current, view.pending]
             where generation.capture?.name == name && !generation.hasFailed {
                 found.append((view, generation))
             }

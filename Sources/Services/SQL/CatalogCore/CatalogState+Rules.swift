@@ -69,6 +69,7 @@ extension CatalogState {
             self[key] = nil
             if key.namespace == .secret { self.secrets[key.name] = nil }
         }
+        self.publishFinishedGroups()
         return removed
     }
 

@@ -42,6 +42,12 @@ package struct CatalogState: Sendable {
     /// The objects that have not yet taken the definitions of their ``StoredObject/changeGroup``.
     private(set) var lagging: Set<ObjectKey> = []
 
+    /// The objects that have an ``StoredObject/earlier`` version.
+    package private(set) var unpublished: Set<ObjectKey> = []
+
+    /// In ``published``, the title of an object of each unfinished group in which nothing is being built.
+    var stalled: [Int: String] = [:]
+
     package init() {}
 
     package internal(set) subscript(key: ObjectKey) -> StoredObject? {
@@ -50,6 +56,7 @@ package struct CatalogState: Sendable {
             self.byNamespace[key.namespace, default: [:]][key.name] = newValue.map(SharedObject.init)
             self.changed.insert(key)
             if newValue?.lagsBehindGroup == true { self.lagging.insert(key) } else { self.lagging.remove(key) }
+            if newValue?.earlier != nil { self.unpublished.insert(key) } else { self.unpublished.remove(key) }
         }
     }
 
@@ -135,16 +142,16 @@ extension CatalogState {
 
     /// Makes a pending generation the current one.
     @discardableResult package mutating func promote(_ generation: String, of view: ObjectKey) -> Bool {
-        guard var object = self[view], var pending = object.pending, pending.id == generation else { return false }
+        guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
         let readers: [ObjectKey] = self.keys(awaiting: generation)
-        pending.invalidatesOldRows =
-            object.current?.followsNewInput == true || readers.contains { self[$0]?.deferred != nil }
-            || self.hasChangedSibling(of: object) || pending.isRequested && self.hasPostponedEdits(besides: object)
-        // A refresh of an outdated batch view has applied the old definition to the present inputs.
-        if pending.isOutdated { pending.followsNewInput = true }
+        if pending.isRequested, object.changeGroup != nil {
+            object.rebuilds = min(object.rebuilds?.lowerBound ?? .max, pending.createdAt)...pending.createdAt
+            if object.earlier?.generation == nil { object.earlier?.generation = self[view]?.current }
+        }
         (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
         self[view] = object
         for key in readers { self[key]?.stopAwaiting(generation) }
+        self.publishFinishedGroups()
         return true
     }
 
@@ -169,14 +176,18 @@ extension CatalogState {
             object.failure = StoredObject.Failure(generation: generation, message: message)
         }
         self[view] = object.current == nil ? nil : object
+        self.publishFinishedGroups()
         return true
     }
 
     /// Adds a copy of the current generation as the pending one, unless there already is one.
     @discardableResult package mutating func beginRefresh(of view: ObjectKey, id: String, at time: Int64) -> Bool {
         guard var next = self[view]?.current, self[view]?.pending == nil, next.id != id else { return false }
-        (next.script, next.id, next.createdAt, next.notes) = (next.script.replacing(next.id, with: id), id, time, [:])
+        (next.script, next.id, next.notes) = (next.script.replacing(next.id, with: id), id, [:])
+        // The times order the generations of a view, although the clocks of the nodes differ.
+        next.createdAt = max(time, next.createdAt + 1)
         next.isOutdated = self[view]?.current?.isOutdated == true
+        next.lookupDigest = self[view]?.current?.lookupDigest.map { _ in "" }
         self[view]?.pending = next
         return true
     }
@@ -186,6 +197,7 @@ extension CatalogState {
         guard var object = self[view] else { return false }
         if object.current?.id == generation { object.current?.notes[name] = value }
         if object.pending?.id == generation { object.pending?.notes[name] = value }
+        if object.earlier?.generation?.id == generation { object.earlier?.generation?.notes[name] = value }
         guard object != self[view] else { return false }
         self[view] = object
         return true

@@ -13,7 +13,6 @@ package struct DeferredDefinition: Hashable, Sendable {
 extension StoredObject {
     /// Notes that a generation of another view has become current.
     mutating func stopAwaiting(_ generation: String) {
-        if self.current?.isOutdated == true, self.current?.isStreaming == true { self.current?.followsNewInput = true }
         self.pending?.awaited.removeAll { $0 == generation }
         self.deferred?.awaited.removeAll { $0 == generation }
         if self.deferred?.awaited.isEmpty == true { self.adoptDeferredDefinition() }

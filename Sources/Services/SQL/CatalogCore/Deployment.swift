@@ -58,28 +58,16 @@ extension Generation {
         set { self.notes["outdated"] = newValue ? "" : nil }
     }
 
-    /// Whether the generation is outdated, and already follows the replacement of one of its inputs.
-    var followsNewInput: Bool {
-        get { self.flag("new-input") }
-        set { self.notes["new-input"] = newValue ? "" : nil }
+    /// A hash of the bounded tables that a stream reads once, which is empty if it is unknown and nil if there are none.
+    package var lookupDigest: String? {
+        get { self.notes["lookups"] }
+        set { self.notes["lookups"] = newValue }
     }
 
-    /// Whether reads must wait for the generation, because the rows of its predecessor would mix two sets of definitions.
-    package var invalidatesOldRows: Bool {
-        get { self.flag("invalidates") }
-        set { self.notes["invalidates"] = newValue ? "" : nil }
-    }
-
-    /// The last time at which a replacement of the view has ended a state in which its readers could mix definitions.
-    var mixedUntil: Int64? {
-        get { self.notes["mixed-until"].flatMap { Int64($0) } }
-        set { self.notes["mixed-until"] = newValue.map { String($0) } }
-    }
-
-    /// Whether the generation is from an unfinished deployment, which another one is changing again.
-    var isAheadOfGroup: Bool {
-        get { self.flag("ahead") }
-        set { self.notes["ahead"] = newValue ? "" : nil }
+    /// Whether the stream relies on rows only being appended to a view that has since been repaired.
+    package var hasRepairedInput: Bool {
+        get { self.flag("repaired-input") }
+        set { self.notes["repaired-input"] = newValue ? "" : nil }
     }
 
     /// The note on a generation of a batch view that has read an address which a table no longer has.
@@ -89,7 +77,7 @@ extension Generation {
     package var hasFailed: Bool { self.flag("failed-at") }
 
     /// Whether a definition has started the generation, and not a refresh.
-    var isRequested: Bool {
+    package var isRequested: Bool {
         get { self.flag("requested") }
         set { self.notes["requested"] = newValue ? "" : nil }
     }
@@ -118,7 +106,7 @@ extension Generation {
             self.isRevised = true
         }
         (self.script, self.definition, self.options) = (other.script, other.definition, other.options)
-        (self.capture, self.isOutdated, self.followsNewInput) = (other.capture, false, false)
+        (self.capture, self.isOutdated) = (other.capture, false)
     }
 }
 
@@ -148,19 +136,15 @@ extension CatalogState {
         let above: Set<ObjectKey> = Self.closure(of: [root]) { planned[$0] ?? [] }
         let hasOtherEdits: Bool = deployment.steps.contains { base.contains($0.key) && !above.contains($0.key) }
         let groups: [ObjectKey: Int?] = self.changeGroups(after: deployment)
-        for (key, group) in groups where !self.lagging.contains(key) {
-            let isAhead: Bool = group != nil && self[key]?.changeGroup == group
-            self[key]?.current?.isAheadOfGroup = isAhead
-        }
-        let mixed: [ObjectKey] = self.viewsWithMixedRows(rebuiltBy: deployment)
+        for (key, group) in groups { self[key]?.join(group) }
         for step in deployment.steps {
-            let isLate: Bool = self[step.key]?.awaitsEdit == true || mixed.contains(step.key)
+            let isLate: Bool = self[step.key]?.awaitsEdit == true
             self.perform(step, outdates: step.key != root || hasOtherEdits || isLate)
         }
-        for key in mixed { self[key]?.current?.followsNewInput = true }
         for key in deployment.appliedEdits where self[key]?.awaitsEdit == true { self[key]?.awaitsEdit = false }
         for key in deployment.postponedEdits { self[key]?.awaitsEdit = true }
         for (key, group) in groups { self[key]?.changeGroup = group }
+        self.publishFinishedGroups()
     }
 
     /// Restarts the streaming views and the captures that use a secret from their checkpoints.
@@ -200,6 +184,7 @@ extension CatalogState {
         case .rebuild(let generation):
             object.pending = generation
             object.pending?.isRequested = true
+            object.pending?.createdAt = max(generation.createdAt, object.current.map { $0.createdAt + 1 } ?? 0)
             if outdates { object.current?.isOutdated = true }
         }
         object.definition = (object.current ?? object.pending)?.definition ?? object.definition

@@ -58,6 +58,8 @@ package struct PinnedObjects: Sendable {
             object?.failure = nil
             object?.changeGroup = nil
             object?.awaitsEdit = false
+            object?.earlier = nil
+            object?.rebuilds = nil
             let json = JSONValue(["key": .string(key.text), "row": object?.json])
             return "\n" + (isSQL ? Self.markers.sql : Self.markers.program) + json.text
         }.joined()

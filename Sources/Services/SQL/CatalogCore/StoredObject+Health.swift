@@ -28,81 +28,31 @@ extension StoredObject {
     /// Whether the view follows replaced definitions of its inputs, and no rebuild is under way.
     private var hasMissedRebuild: Bool { self.current?.isOutdated == true && self.replacement == nil }
 
-    /// Whether the view applies its earlier definition to the rows of a rebuilt input until its own rebuild completes.
-    private var isMixed: Bool { self.current?.followsNewInput == true && self.replacement != nil }
+    /// What the catalog knows to be wrong with the rows of the object and of all views above it.
+    private var defect: String? {
+        if self.hasOldAddress { return "has the rows from the old address of a table until a refresh has completed" }
+        if self.current?.hasRepairedInput == true { return "must be rebuilt, because one of its inputs has been" }
+        // Only an earlier release leaves an unfinished deployment without the earlier version.
+        guard self.isStalled, self.earlier == nil else { return nil }
+        return "has not changed together with its inputs; repeat the statement or the file that changed them"
+    }
 
     /// Returns the warnings that a change of the catalog causes in a view and in all layers above it at the same time.
     package func lineageWarnings(in catalog: CatalogState?) -> [HealthWarning] {
         guard let catalog else { return [] }
         let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
-        let inputs: [StoredObject] = catalog.ordered(
-            keys.filter { catalog[$0].map { $0.hasOldAddress || $0.hasMissedRebuild || $0.isMixed } == true }
-        )
-        var warnings: [HealthWarning] = []
-        if let moved = self.hasOldAddress ? self : inputs.first(where: \.hasOldAddress) {
-            let subject = moved.key == self.key ? "it" : "its input '\(moved.name)'"
-            let text = "\(subject) has the rows from the old address of a table until a refresh has completed"
-            warnings.append(HealthWarning(.stale, .warning, text))
-        }
-        if self.isMixed {
-            let text = "it applies its earlier definition to a rebuilt input until its own rebuild has completed"
-            warnings.append(HealthWarning(.changedDefinitions, .warning, text))
-        } else if let outdated = inputs.first(where: { $0.hasMissedRebuild || $0.isMixed }) {
-            let text = "the rebuild of its input '\(outdated.name)' has not completed"
-            warnings.append(HealthWarning(.changedDefinitions, .warning, text))
-        } else if self.freshness != nil, catalog.warningOfMixedDefinitions(in: [self.key]) != nil {
-            warnings.append(HealthWarning(.changedDefinitions, .warning, "only some of its inputs have been replaced"))
-        }
-        return warnings
+        let inputs: [StoredObject] = catalog.ordered(keys.filter { catalog[$0]?.defect != nil })
+        guard let cause = self.defect == nil ? inputs.first : self, let defect = cause.defect else { return [] }
+        let subject: String = cause.key == self.key ? "it" : "its input '\(cause.name)'"
+        return [HealthWarning(.changedDefinitions, .warning, "\(subject) \(defect)")]
     }
 
-    /// Whether the view has such a warning, or is itself the cause of one.
-    package func hasLineageWarnings(in catalog: CatalogState, now: Int64) -> Bool {
-        self.hasMissedRebuild || !self.lineageWarnings(in: catalog).isEmpty
-            || self.warningOfMixedInput(in: catalog, changedAt: nil, nil, now: now) != nil
-    }
-
-    /// The time in which a reader passes on a replaced input besides its freshness, and the longest such warning.
-    private static let replacementDelays: (usual: Int64, limit: Int64) = (2_000, 10_000)
-
-    /// Returns a warning while the view may still have rows that an input has computed from mixed definitions.
-    package func warningOfMixedInput(
-        in catalog: CatalogState?,
-        changedAt: Int64?,
-        _ version: SourceVersion?,
-        now: Int64
-    ) -> HealthWarning? {
-        guard let catalog, let current, let freshness = self.freshness else { return nil }
-        let keys: Set<ObjectKey> = CatalogState.closure(of: self.requirements) { catalog[$0]?.requirements ?? [] }
-        let input: ObjectKey? = keys.filter { key in
-            guard let input = catalog[key], let time = input.current?.mixedUntil, current.createdAt < time else {
-                return false
-            }
-            // A generation of the same deployment has started only after its inputs.
-            if self.changeGroup != nil, self.changeGroup == input.changeGroup, !self.lagsBehindGroup,
-                current.createdAt >= input.current?.createdAt ?? .max
-            {
-                return false
-            }
-            if let read = version?.origins[input.oid]?.generation, read < time, read != input.current?.createdAt {
-                return true
-            }
-            // The version lacks an input that it has reached by two paths that disagree, or through a batch view.
-            let (usual, limit) = Self.replacementDelays
-            return now - freshness - (changedAt ?? .min < time ? limit : usual) < time
-        }.min()
-        return input.map {
-            HealthWarning(
-                .changedDefinitions,
-                .warning,
-                "it may not have applied the rebuild of its input '\($0.name)' yet"
-            )
-        }
-    }
-
-    /// The warning of a statement that reads the rows of a replaced generation under the new definitions.
-    package var warningOfEarlierRows: String {
-        "\(self.title) has been replaced, so the result may combine its earlier rows with new definitions"
+    /// Returns whether a warning shows that the rows are wrong, and not only old.
+    package func isInvalidated(by warning: HealthWarning) -> Bool {
+        guard warning.consequence == .wrong else { return false }
+        // A source's own warning is only a suspicion, which the ordinary removal of a recent log also raises.
+        if warning.kind == .input { return warning.severity == .problem && self.current?.options.allowsPartial != true }
+        return warning.kind == .missedChange || warning.kind == .changedDefinitions
     }
 
     /// The freshness in milliseconds, if a stream maintains the view's current rows.
@@ -157,9 +107,7 @@ extension StoredObject {
             warnings.append(HealthWarning(.changedDefinitions, .problem, text + advice))
         }
         warnings += self.lineageWarnings(in: catalog)
-        let (changedAt, version) = (checkpoint?.changedAt, checkpoint?.viewInput.version)
-        let mixed: HealthWarning? = self.warningOfMixedInput(in: catalog, changedAt: changedAt, version, now: now)
-        warnings += [mixed, self.overdueRefresh(now: now)].compactMap(\.self)
+        if let overdue = self.overdueRefresh(now: now) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.viewInput.loss(since: generation.originalInput)
         {

@@ -14,6 +14,10 @@ extension StoredObject {
             },
             "changeGroup": self.changeGroup.map { .count($0) },
             "awaitsEdit": self.awaitsEdit ? .boolean(true) : nil,
+            "earlier": self.earlier.map {
+                JSONValue(["definition": $0.definition.json, "generation": $0.generation?.json])
+            },
+            "rebuilds": self.rebuilds.map { .array([.integer($0.lowerBound), .integer($0.upperBound)]) },
             "failure": self.failure.map { JSONValue(strings: ["generation": $0.generation, "message": $0.message]) },
         ])
     }
@@ -43,6 +47,12 @@ extension StoredObject {
         }
         object.changeGroup = json.integer("changeGroup")
         object.awaitsEdit = json[member: "awaitsEdit"] == .boolean(true)
+        if let earlier = json[member: "earlier"], let definition = Definition(in: earlier) {
+            let generation: Generation? = earlier[member: "generation"].flatMap { Generation(json: $0) }
+            object.earlier = EarlierVersion(definition: definition, generation: generation)
+        }
+        let rebuilds: [Int64] = json.list("rebuilds").compactMap(\.integerValue).map { Int64($0) }
+        if let first = rebuilds.min(), let last = rebuilds.max() { object.rebuilds = first...last }
         object.failure = json[member: "failure"].map {
             Failure(generation: $0.string("generation") ?? "", message: $0.string("message") ?? "")
         }

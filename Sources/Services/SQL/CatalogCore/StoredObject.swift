@@ -68,6 +68,15 @@ package struct StoredObject: Hashable, Sendable {
     /// Whether a file has changed others of that group without this object, and has not reached its definition since.
     package internal(set) var awaitsEdit: Bool = false
 
+    /// What readers see until all objects of that group have their new definitions.
+    package internal(set) var earlier: EarlierVersion?
+
+    /// The times of creation of the first and the last generation that the deployments of that group have promoted.
+    var rebuilds: ClosedRange<Int64>?
+
+    /// Whether this is a copy in ``CatalogState/published`` that has the earlier version.
+    var isEarlier: Bool = false
+
     package init(_ kind: Kind, name: String, _ definition: Definition) {
         (self.kind, self.name, self.definition) = (kind, name, definition)
         self.key = ObjectKey(kind.namespace, name)
@@ -91,6 +100,14 @@ package struct StoredObject: Hashable, Sendable {
 
     /// The kind and the name, for messages.
     package var title: String { "the \(self.kind == .unreadable ? "object" : self.kind.rawValue) '\(self.name)'" }
+}
+
+/// An object as it was before an unfinished deployment.
+package struct EarlierVersion: Hashable, Sendable {
+    let definition: Definition
+
+    /// The generation of a materialized view whose successor is ready, and which keeps its job.
+    package internal(set) var generation: Generation?
 }
 
 /// A `CREATE` statement, with everything that was resolved when it ran.

@@ -44,6 +44,9 @@ package struct ViewReconciler {
     private let script: CapturePlanner.Script
     package var verdicts: [String: Verdict] = [:]
 
+    /// The IDs of the generations whose jobs have found that input which they had read has been corrected.
+    package var corrected: Set<String> = []
+
     /// The trouble of each capture that has any, by its name.
     package var troubles: [String: CapturePlanner.Trouble] = [:]
 
@@ -63,6 +66,9 @@ package struct ViewReconciler {
     static let failureMilliseconds: Int64 = 5_000
     private static let copyCount = 3
 
+    /// The pauses in milliseconds after failed repairs, which double.
+    private static let repairPauses: (first: Int64, limit: Int64) = (10_000, 3_600_000)
+
     package init(catalog: CatalogState, jobs: JobCatalog, script: @escaping CapturePlanner.Script) {
         self.script = script
         (self.catalog, self.jobs) = (catalog, jobs.generationJobs)
@@ -73,7 +79,7 @@ package struct ViewReconciler {
     package func steps(at now: Int64) -> [Step] {
         let views = self.catalog.materializedViews.sorted { $0.oid < $1.oid }
         let jobs = Dictionary(self.jobs.map { ($0.generation, $0) }) { $1 }
-        let wanted = Set(views.flatMap(\.liveGenerations).map(\.id))
+        let wanted = Set((views.flatMap(\.liveGenerations) + views.compactMap(\.earlier?.generation)).map(\.id))
         var steps = self.jobs.compactMap { self.step(for: $0, isWanted: wanted.contains($0.generation)) }
         let isRunning = { (generation: Generation) in jobs[generation.id]?.state.isTerminal == false }
         var free = self.slotCount.map {
@@ -107,7 +113,9 @@ package struct ViewReconciler {
             if let current = view.current, current.isStreaming, let job = jobs[current.id], job.state == .failed {
                 steps.append(.retry(job: job.id, epoch: job.epoch))
             }
-            if let change = self.change(ofPending: view.pending, at: now) { steps.append(.change(view.key, change)) }
+            if let change = self.change(ofPending: view.pending, at: now) ?? self.repair(of: view, at: now) {
+                steps.append(.change(view.key, change))
+            }
         }
         for name in self.catalog.captureNames {
             var future = self.catalog
@@ -162,6 +170,16 @@ package struct ViewReconciler {
         }
     }
 
+    /// Builds a streaming view again from its corrected input, which succeeds only if none of its input is gone.
+    private func repair(of view: StoredObject, at now: Int64) -> Change? {
+        guard view.pending == nil, let current = view.current,
+            current.hasRepairedInput || view.canBeRepaired && self.corrected.contains(current.id)
+        else { return nil }
+        let pause: Int64 = min(Self.repairPauses.first << min(current.repairCount, 16) / 2, Self.repairPauses.limit)
+        guard current.repairCount == 0 || now - current.attemptedAt >= pause else { return nil }
+        return .refresh(current.id, attemptedAt: current.attemptedAt)
+    }
+
     /// Starts the most overdue refreshes, but no more than one for each slot.
     private func refreshes(of views: [StoredObject], _ jobs: [String: GenerationJob], at now: Int64) -> [Step] {
         let due = views.compactMap { view -> (at: Int64, step: Step)? in
@@ -183,6 +201,7 @@ private enum Note {
     static let code = "failure-code"
     static let message = "failure"
     package static let attemptedAt = "refreshed-at"
+    static let repairs = "repairs"
     static let failedRefresh = "failed-refresh"
 }
 
@@ -204,9 +223,8 @@ extension CatalogState {
         switch change {
         case .capture: break
         case .promote(let id, var input):
-            let mixedUntil: Int64? = self.mayHaveMixedReaders(of: view) ? now : view.current?.mixedUntil
             guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
-            self[key]?.current?.mixedUntil = mixedUntil
+            if view.isBeingRepaired { self.invalidateReaders(ofRepaired: view) }
             input.version = nil
             let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
             if text.utf8.count <= Note.bytesLimit { self.annotate(id, of: key, Note.input, text) }
@@ -216,6 +234,9 @@ extension CatalogState {
                 self.beginRefresh(of: key, id: newID, at: now)
             else { return }
             _ = self.annotate(id, of: key, Note.attemptedAt, "\(now)")
+            if let current = view.current, current.isStreaming {
+                self.annotate(id, of: key, Note.repairs, "\(current.repairCount + 1)")
+            }
         case .fail(let id, let code, let message):
             guard let pending = view.pending, pending.id == id, pending.failedAt == nil else { return }
             for (reader, generation) in self.readers(ofCapture: key.name) where self.waitsForCapture(generation) {
@@ -239,6 +260,18 @@ extension CatalogState {
             _ = self.discard(id, of: key, failure: message)
         }
     }
+
+    /// Marks the streams that cannot apply the retractions of a repair, and that are therefore repaired in turn.
+    private mutating func invalidateReaders(ofRepaired view: StoredObject) {
+        for reader in self.dependents(of: view.key) {
+            guard let current = reader.current, current.isStreaming,
+                PinnedObjects(in: Array(current.script.utf8)).catalog[view.key]?.definition.traits?.onlyAppends == true
+            else { continue }
+            // A repair in progress has read the earlier rows.
+            if reader.isBeingRepaired { self[reader.key]?.pending = nil }
+            self[reader.key]?.current?.hasRepairedInput = true
+        }
+    }
 }
 
 extension Generation {
@@ -260,6 +293,9 @@ extension Generation {
         )
     }
 
+    /// The number of times that Weir has tried to rebuild this generation of a stream without being asked.
+    package var repairCount: Int { min(max(self.notes[Note.repairs].flatMap { Int($0) } ?? 0, 0), 1 << 30) }
+
     /// The start of this generation, or of the latest attempt to refresh it.
     package var attemptedAt: Int64 { max(self.createdAt, self.notes[Note.attemptedAt].flatMap { Int64($0) } ?? 0) }
 
@@ -274,6 +310,15 @@ extension JobSubmission {
 }
 
 extension StoredObject {
+    /// Whether Weir may rebuild the view by itself, which excludes a view that has only a database's earlier changes.
+    package var canBeRepaired: Bool {
+        !self.isCapture && self.freshness != nil && self.current?.definition.traits?.isDerived == false
+    }
+
+    package var isBeingRepaired: Bool {
+        !self.isCapture && self.freshness != nil && self.pending?.isRequested == false
+    }
+
     /// The generations that need a job.
     package var liveGenerations: [Generation] {
         [self.current, self.pending].compactMap(\.self).filter { $0.failedAt == nil }

@@ -39,6 +39,9 @@ final class SessionBackend: ConnectionBackend {
     func set(_ name: String, to value: String) throws(QueryError) { try self.session.set(name, to: value) }
     func releaseSnapshots() { self.session.releaseSnapshots() }
     func dropTemporaryObjects() { self.session.dropTemporaryObjects() }
+    func addMark() throws(QueryError) { try self.session.addMark() }
+    func rollBack(toMark index: Int) { self.session.rollBack(toMark: index) }
+    func removeMarks(from index: Int) { self.session.removeMarks(from: index) }
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }
 

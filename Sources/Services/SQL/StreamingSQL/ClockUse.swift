@@ -7,8 +7,11 @@ struct ClockUse {
     /// Whether any value does, apart from the comparisons that the stream updates.
     private(set) var isRead = false
 
-    /// Whether such a value is compared, so that a row may stay in a result that it should have left.
-    private(set) var isCompared = false
+    /// Whether such a value is compared or combined with a column, so that a row is not what it should be by now.
+    private(set) var isRelatedToRows = false
+
+    /// Whether any value depends on `PROCTIME()`.
+    private(set) var readsArrivalTime = false
 
     /// Whether any value is random or depends on the current time, apart from those comparisons.
     private(set) var isVolatile = false
@@ -24,7 +27,7 @@ struct ClockUse {
     }
 
     private func depends(_ value: Expression) -> Bool {
-        value.readsClock || !value.columnIDs.isDisjoint(with: self.columns)
+        value.readsCurrentTime || !value.columnIDs.isDisjoint(with: self.columns)
     }
 
     private func isFollowed(_ condition: Expression) -> Bool {
@@ -60,12 +63,14 @@ struct ClockUse {
         case .project, .extend: break
         default: defined = []
         }
-        self.isRead = self.isRead || values.contains(where: \.readsClock)
+        self.isRead = self.isRead || values.contains(where: \.readsCurrentTime)
+        self.readsArrivalTime = self.readsArrivalTime || values.contains { $0.readsClock && !$0.readsCurrentTime }
         self.isVolatile = self.isVolatile || values.contains(where: \.isVolatile)
-        self.isCompared =
-            self.isCompared
+        self.isRelatedToRows =
+            self.isRelatedToRows
             || values.contains { value in
-                value.contains { $0.type == .boolean && self.depends($0) }
+                value.readsCurrentTime && !value.columnIDs.isEmpty
+                    || value.contains { $0.type == .boolean && self.depends($0) }
             }
         for case (let column, let value?) in zip(plan.columns.suffix(defined.count), defined) where self.depends(value)
         {

@@ -6,6 +6,7 @@ internal import Expressions
 internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
+internal import Locks
 internal import Pieces
 internal import Platform
 package import QueryExecution
@@ -280,18 +281,34 @@ struct PlannedStreamQuery: PlannedStream {
         return ClockUse(self.draft.outputs[0].plan, followsClock: self.followsClock, flagsTimes: flagsTimes)
     }
 
-    var readsClock: Bool { self.clockUse.isRead }
+    var freezesClock: Bool { self.clockUse.isRead || self.clockWarning != nil }
+    var readsArrivalTime: Bool { self.clockUse.readsArrivalTime }
     var isVolatile: Bool { self.clockUse.isVolatile }
 
     var clockWarning: String? {
         let steps = self.lowered.query.stages.flatMap(\.edges).flatMap(\.steps)
         let filters = steps.contains {
-            if case .filter(let tests, _) = $0 { tests.contains(where: \.readsClock) } else { false }
+            if case .filter(let tests, _) = $0 { tests.contains(where: \.readsCurrentTime) } else { false }
         }
-        guard filters || self.draft.hidesClock || self.clockUse.isCompared else { return nil }
-        return
-            "its rows do not expire, because it reads the current time only once for each row; use now() only in "
-            + "comparisons such as ts > now() - INTERVAL '1 hour', do not use random(), and run ALTER MATERIALIZED VIEW … REBUILD"
+        guard filters || self.draft.hidesClock || self.clockUse.isRelatedToRows else { return nil }
+        return "it reads the current time only once for each row; use now() only in comparisons such as "
+            + "ts > now() - INTERVAL '1 hour', or PROCTIME() for the time at which a row arrives"
+    }
+
+    func hashLookups(_ options: QueryOptions) throws(QueryError) -> UInt64? {
+        guard !self.lowered.tables.contains(where: \.streaming.isBounded) else { return nil }
+        let sum = Atomic<UInt64>(0)
+        guard !self.lowered.query.lookups.isEmpty else { return 0 }
+        try self.draft.recompute(self.lowered.query.lookups, options: options) { lookup, batch in
+            // A sum ignores the order of the rows, and the odd factor distinguishes the tables.
+            var total = UInt64(batch.count)
+            if !batch.columns.isEmpty {
+                let hashes = RowHashes(of: batch.columns, count: batch.count)
+                for row in 0..<batch.count { total &+= hashes.values[row] }
+            }
+            sum.wrappingAdd(total &* UInt64(2 * lookup + 1), ordering: .relaxed)
+        }
+        return sum.load(ordering: .relaxed)
     }
 
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }

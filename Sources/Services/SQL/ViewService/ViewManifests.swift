@@ -80,6 +80,24 @@ final class ViewManifests: Sendable {
         return HealthWarning(.stale, .warning, text)
     }
 
+    /// Returns a warning if the checkpoint of a view that a stream follows, directly or not, shows that its rows are wrong.
+    func defect(
+        below view: StoredObject,
+        in catalog: CatalogState,
+        _ jobs: [String: GenerationJob],
+        _ present: [ReplicaID]
+    ) -> HealthWarning? {
+        guard view.freshness != nil else { return nil }
+        for input in catalog.ancestors(of: view)
+        where input.freshness != nil && input.current?.options.allowsStale == false {
+            let warnings: [HealthWarning] = self.sample(of: input, jobs, present).health.warnings
+            // The warnings about definitions reach all layers through the catalog.
+            guard let found = warnings.first(where: { $0.isPermanent && input.isInvalidated(by: $0) }) else { continue }
+            return HealthWarning(found.kind, found.severity, "its input '\(input.name)' is not served: \(found.text)")
+        }
+        return nil
+    }
+
     /// Describes a view, from the cache alone if `present` is empty.
     func sample(
         of view: StoredObject,

@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import CoreTypes
 
 /// The detection of edits, which matter because a stream cannot retract the rows of a file.
 extension FileTracker {
@@ -81,7 +82,8 @@ extension FileTracker {
             "cannot follow '\(file.path)': it was rewritten, and \(sample.kind == .typed ? "may repeat" : "repeats") records "
             + "that were already read; restore the file and append the correction, start the job again without its "
             + "output, or set :rotates true (rotates in SQL) to read the whole file again"
-        return ConnectorError(.user, retry: .never, message)
+        // A materialized view answers this fault with a rebuild.
+        return ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
     }
 
     /// Returns whether a file has the last lines that were read in another place, as an export of recent rows does.

@@ -46,11 +46,13 @@ final class WorkerViews: Sendable {
 
     func provider() throws(QueryError) -> any ViewProvider { try self.connect() }
 
-    func table(of view: StoredObject) throws(QueryError) -> any Table { try self.connect().readOnce(view) }
+    func table(of view: StoredObject, forJob name: String) throws(QueryError) -> any Table {
+        try self.connect().readOnce(view, forJob: name)
+    }
 
-    func feed(of view: StoredObject) throws(QueryError) -> any ViewFeed {
+    func feed(of view: StoredObject, forJob name: String) throws(QueryError) -> any ViewFeed {
         try self.feeds.withLock { feeds throws(QueryError) in
-            let own: StreamFeeds = if let feeds { feeds } else { StreamFeeds(try self.connect()) }
+            let own: StreamFeeds = if let feeds { feeds } else { StreamFeeds(try self.connect(), forJob: name) }
             feeds = own
             return try own.feed(of: view)
         }

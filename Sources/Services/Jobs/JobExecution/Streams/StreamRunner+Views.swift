@@ -92,7 +92,7 @@ extension StreamRunner {
         schedule.noteStarted()
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
-        if let text = options.lastingWarning { self.job.warnings.report(HealthWarning(.mismatch, .warning, text)) }
+        if let text = options.lastingWarning { self.job.warnings.report(.init(.changedDefinitions, .warning, text)) }
         for part in self.job.endpoints.sources.parts {
             part.source.capabilities.reportReplacements? { [warnings = self.job.warnings] in
                 warnings.report(missedChange: $0)

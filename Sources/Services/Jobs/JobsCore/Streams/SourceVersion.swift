@@ -58,12 +58,6 @@ package struct SourceVersion: Hashable, Sendable {
         }
     }
 
-    /// Returns whether each of two versions has a change that the other lacks, which needs two independent origins.
-    package func crosses(_ other: SourceVersion) -> Bool {
-        self.isAhead(of: other) && other.isAhead(of: self)
-            && [self, other].allSatisfy { version in version.origins.values.allSatisfy { $0.time > 0 } }
-    }
-
     /// Makes this version be behind all others, given a number that is unique, because the rows are not those of its origins.
     package mutating func disown(as digest: Int64) {
         self.origins = self.origins.mapValues {

@@ -24,9 +24,6 @@ package struct InputVersions<Content: Sendable>: Sendable {
     /// The time for which a request to catch up lasts.
     private static var hurryMilliseconds: Int64 { 300 }
 
-    /// The time after which a stream stops waiting for inputs that keep crossing each other.
-    private static var crossingLimit: Int64 { 15_000 }
-
     /// The freshness of a view, or nil for a job, which takes each version at once.
     private let freshness: Int64?
     private let allowsSkew: Bool
@@ -40,8 +37,8 @@ package struct InputVersions<Content: Sendable>: Sendable {
     /// The time since which some input has had a version that the others have not reached.
     package private(set) var blockedSince: Int64?
 
-    /// Whether the current versions disagree, because the inputs kept advancing without ever meeting.
-    package private(set) var isSkewed = false
+    /// The test for versions from both sides of a deployment, which the stream never reads together.
+    package var sides = GroupSides()
 
     package init(count: Int, freshness: Int64?, allowsSkew: Bool) {
         (self.inputs, self.freshness, self.allowsSkew) = (
@@ -80,14 +77,9 @@ package struct InputVersions<Content: Sendable>: Sendable {
         }
     }
 
-    /// Returns whether two inputs are advancing, each of them ahead of the other in one of two origins.
-    package func areInputsCrossing(now: Int64) -> Bool {
-        let busy: [[SourceVersion]] = self.inputs.map { input in
-            input.pending.filter { now - $0.arrivedAt < Self.crossingLimit }.map { $0.version }
-        }
-        return busy.indices.contains { index in
-            busy[..<index].joined().contains { other in busy[index].contains(where: other.crosses) }
-        }
+    /// Whether the stream is waiting for some of its inputs to reach the other side of a deployment.
+    package var isWaitingForDeployment: Bool {
+        self.sides.areMixed(self.inputs.indices.compactMap { self.newest(of: $0)?.version })
     }
 
     package mutating func hurry(now: Int64) { self.hurriedUntil = now + Self.hurryMilliseconds }
@@ -115,13 +107,7 @@ package struct InputVersions<Content: Sendable>: Sendable {
             let isDue: Bool = now < self.hurriedUntil || now >= self.dueAt ?? .max
             cut = self.awaitsBarrier ? nil : self.choose(upTo: newest, freshness: freshness, isDue: isDue)
         }
-        let isStarved: Bool =
-            cut.map(self.advancing)?.isEmpty != false && !self.awaitsBarrier && !self.allowsSkew
-            && now - (self.blockedSince ?? now) >= Self.crossingLimit
-            && self.inputs.indices.allSatisfy { self.newest(of: $0) != nil } && self.areInputsCrossing(now: now)
-        if isStarved { cut = self.inputs.map { $0.pending.count } }
         guard let cut, case let changed = self.advancing(in: cut), !changed.isEmpty else { return [] }
-        self.isSkewed = isStarved
         for index in changed {
             self.inputs[index].current = self.inputs[index].pending[cut[index] - 1]
             self.inputs[index].pending.removeFirst(cut[index])
@@ -155,6 +141,23 @@ package struct InputVersions<Content: Sendable>: Sendable {
     /// Returns the number of pending versions of each input that the newest common version before a time includes.
     private func cut(before time: Int64) -> [Int]? {
         let counts: [Int] = self.inputs.map { input in input.pending.prefix { $0.version.time < time }.count }
+        let newest: [Int]? = self.commonCut(within: counts)
+        guard newest.map(self.isMixed) ?? self.isWaitingForDeployment else { return newest }
+        // The inputs stay on their side of the deployment until they can all leave it.
+        let current: [SourceVersion] = self.inputs.compactMap { $0.current?.version }
+        let staying: [Int] = zip(self.inputs, counts).map { input, count in
+            input.pending.prefix(count).prefix { !self.sides.areMixed(current + [$0.version]) }.count
+        }
+        return self.commonCut(within: staying).flatMap { self.isMixed($0) ? nil : $0 }
+    }
+
+    private func isMixed(_ cut: [Int]) -> Bool {
+        self.sides.areMixed(
+            zip(self.inputs, cut).compactMap { $1 > 0 ? $0.pending[$1 - 1].version : $0.current?.version }
+        )
+    }
+
+    private func commonCut(within counts: [Int]) -> [Int]? {
         guard !self.allowsSkew else { return counts }
         let offsets: [Int] = self.inputs.map { $0.current == nil ? 1 : 0 }
         let lists: [[SourceVersion]] = self.inputs.indices.map { index in

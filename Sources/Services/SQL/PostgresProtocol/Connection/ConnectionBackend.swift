@@ -21,6 +21,13 @@ package protocol ConnectionBackend: AnyObject {
     func publish(_ settings: [String: String])
     func dropTemporaryObjects()
 
+    /// Records the temporary objects, and refuses writes to external tables for as long as there is a mark.
+    func addMark() throws(QueryError)
+
+    /// Restores the temporary objects of a mark, which are numbered from 0.
+    func rollBack(toMark index: Int)
+    func removeMarks(from index: Int)
+
     /// Sets whether the following statements see the same snapshot of each view, and whether the user has set the dialect.
     func adopt(holdsSnapshots: Bool, hasChosenDialect: Bool)
     func takeNotices() -> [(isWarning: Bool, message: String)]

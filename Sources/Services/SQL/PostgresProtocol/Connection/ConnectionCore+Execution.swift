@@ -171,7 +171,6 @@ extension ConnectionCore {
             (portal.source, portal.command) = (source, command)
             return nil
         }
-        self.transaction.writeCount += 1
         let count = source.result?.writtenRows ?? 0
         return command == "INSERT" ? "INSERT 0 \(count)" : command == "COPY" ? "COPY \(count)" : command
     }

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A transaction, which is only the scope of cursors and of changes to settings.
+/// A transaction, which is the scope of cursors, settings and temporary objects, and cannot write anything else.
 struct Transaction {
     enum Status: Unicode.Scalar {
         case idle = "I"
@@ -13,9 +13,8 @@ struct Transaction {
     /// Whether the current message has several statements, which can share a cursor without `BEGIN`.
     var isImplicitBlock = false
 
-    /// The number of statements whose effects a rollback cannot undo.
-    var writeCount = 0
-    var savepoints: [(name: String, settings: ConnectionSettings.Values, writeCount: Int)] = []
+    /// The savepoints, each of which has the backend's next mark after that of `BEGIN`.
+    var savepoints: [(name: String, settings: ConnectionSettings.Values)] = []
 
     var isBlock: Bool { self.status != .idle || self.isImplicitBlock }
 
@@ -39,6 +38,7 @@ extension ConnectionCore {
         if self.transaction.status != .idle { self.warn(.activeTransaction, "a transaction is already in progress") }
         self.settings.beginTransaction()
         for (name, value) in modes { try self.settings.set(name, to: value, isLocal: true) }
+        if self.transaction.status == .idle { try self.backend.addMark() }
         self.transaction.status = .active
         self.passModes()
     }
@@ -63,7 +63,10 @@ extension ConnectionCore {
     }
 
     func endTransaction(commits: Bool) {
-        if !commits { self.warnOfWrites(after: 0) }
+        if self.transaction.status != .idle {
+            if !commits { self.backend.rollBack(toMark: 0) }
+            self.backend.removeMarks(from: 0)
+        }
         self.portals.removeAll { $0.portal.depth != nil && !(commits && $0.portal.isHeld) }
         for entry in self.portals { entry.portal.depth = nil }
         self.settings.endTransaction(commits: commits)
@@ -77,19 +80,22 @@ extension ConnectionCore {
             throw .tooMany("savepoints", ProtocolLimits.savepoints, help: "release some of them")
         }
         self.settings.isIsolationFixed = true
-        self.transaction.savepoints.append((name, self.settings.values, self.transaction.writeCount))
+        try self.backend.addMark()
+        self.transaction.savepoints.append((name, self.settings.values))
     }
 
     func releaseSavepoint(_ name: String) throws(QueryError) {
         let index = try self.savepoint(name)
         self.transaction.savepoints.removeSubrange(index...)
+        self.backend.removeMarks(from: index + 1)
         for entry in self.portals { entry.portal.depth = entry.portal.depth.map { min($0, index) } }
     }
 
     func rollBack(to name: String) throws(QueryError) {
         let index = try self.savepoint(name)
         self.transaction.savepoints.removeSubrange((index + 1)...)
-        self.warnOfWrites(after: self.transaction.savepoints[index].writeCount)
+        self.backend.rollBack(toMark: index + 1)
+        self.backend.removeMarks(from: index + 2)
         self.settings.restore(self.transaction.savepoints[index].settings)
         self.portals.removeAll { ($0.portal.depth ?? 0) > index }
         self.transaction.status = .active
@@ -99,13 +105,5 @@ extension ConnectionCore {
         guard self.transaction.status != .idle else { throw Transaction.required(by: "a savepoint") }
         if let index = self.transaction.savepoints.lastIndex(where: { $0.name == name }) { return index }
         throw QueryError(state: .unknownSavepoint, "savepoint \"\(name)\" does not exist")
-    }
-
-    private func warnOfWrites(after count: Int) {
-        guard self.transaction.writeCount > count else { return }
-        self.warn(
-            .warning,
-            "the changes of earlier statements are not rolled back, because each took effect on its own"
-        )
     }
 }

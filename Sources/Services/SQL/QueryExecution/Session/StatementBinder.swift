@@ -1,6 +1,7 @@
 internal import CatalogCore
 internal import Columns
 internal import Expressions
+internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
@@ -15,6 +16,9 @@ final class StatementBinder: StatementComponent {
 
     /// The warnings of the binder so far, which may bind a statement or a view several times.
     private var warnings: Set<QueryError> = []
+
+    /// The time for which a statement waits for its views to apply a deployment, before it fails.
+    private static let deploymentTimeout = Duration.seconds(30)
 
     init(_ resolver: StatementResolver, _ batches: BatchQueryRunner) {
         (self.resolver, self.batches) = (resolver, batches)
@@ -37,7 +41,8 @@ final class StatementBinder: StatementComponent {
         do throws(QueryError) {
             var context = resolver.makeContext(for: resolver.draft)
             (context.evaluate, context.warn, context.positional) = (self.evaluate, self.report, self.positional)
-            let bound = try self.bind(statement, in: context)
+            let bound = try self.bindConsistently(statement, in: context)
+            try self.session.checkTransaction(allows: bound)
             self.session.neededGeneration = identifiers.neededGeneration
             if let target = bound.target { try resolver.checkIndependence(of: target) }
             resolver.draft.schemas = self.session.schemas
@@ -68,8 +73,30 @@ final class StatementBinder: StatementComponent {
             context.catalog.dialect = Catalog.Entry.table(old, contents: nil).dialect
             context.catalog.environment.searchPath = [context.catalog.environment.schema(of: name)]
             context.identifiers.storedGeneration = self.resolver.storedGeneration
-            let bound = try self.session.time.apply { () throws(QueryError) in try context.bind(statement) }
+            var time: TimeContext = self.session.time
+            time.dateOrder = old.dateOrder
+            let bound = try time.apply { () throws(QueryError) in try context.bind(statement) }
             if case .createTable(let table, nil) = bound { self.session.catalog.set(.table(table, contents: nil)) }
+        }
+    }
+
+    /// Binds a statement again for as long as some of its views have yet to apply a deployment.
+    private func bindConsistently(
+        _ statement: Statement,
+        in context: BindingContext
+    ) throws(QueryError) -> BoundStatement {
+        let start = ContinuousClock.Instant.current
+        while true {
+            do { return try self.bind(statement, in: context) } catch {
+                guard error.code == StatementResolver.mixedDefinitions, .current - start < Self.deploymentTimeout,
+                    let server = self.session.server, let scope = self.resolver.scope
+                else { throw error }
+                let views: [StoredObject] = scope.tables.keys.compactMap { scope.catalog[.relation($0)] }
+                try server.views.awaitNewerRows(of: views, cancellation: self.cancellation)
+                self.session.releaseSnapshots()
+                self.resolver.releaseViews()
+                context.record.results = []
+            }
         }
     }
 
@@ -96,14 +123,14 @@ final class StatementBinder: StatementComponent {
         if case .explain(let inner, _) = statement.kind, let command = self.session.storedCommand(inner) {
             throw QueryError("unsupported", "cannot explain \(command.tag)", help: "explain its query", at: inner.range)
         }
-        let known = self.resolver.use(try server.store.cached(), of: server).catalog
+        let known = self.resolver.use(try server.store.cached().published, of: server).catalog
         var bound: BoundStatement
         do { bound = try attempt() } catch {
             // Another node may have created or replaced an object a moment ago.
             guard error.code.hasPrefix("unknown-") || error.code == "not-ready",
                 let latest = try? server.store.latest(), latest.version != known.version
             else { throw error }
-            self.resolver.use(latest, of: server)
+            self.resolver.use(latest.published, of: server)
             context.record.results = []
             bound = try attempt()
         }

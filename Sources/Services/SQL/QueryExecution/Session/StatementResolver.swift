@@ -20,6 +20,9 @@ final class StatementResolver: StatementComponent, TableResolver {
         help: "it runs after that output has been committed, so the statements of the file do not run as one atomic job"
     )
 
+    /// The code of the error that ends when the views that a statement reads have all applied a deployment.
+    static let mixedDefinitions: String = "mixed-definitions"
+
     let request: StatementRequest
     let progress = StatementProgress()
     private(set) var scope: StoredScope?
@@ -100,26 +103,17 @@ final class StatementResolver: StatementComponent, TableResolver {
 
     @discardableResult func use(_ state: CatalogState, of server: ServerCatalog) -> StoredScope {
         let (scope, cancellation, observer) = (StoredScope(state), self.cancellation, self.session.observer)
-        scope.warn = { observer.log(.warning, $0) }
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
         let described = self.session.statements.snapshots
         self.unsettled = []
         scope.viewTable = { [session = self.session, unowned scope, unowned self] view throws(QueryError) in
             if let table = scope.tables[view.key.name] { return table }
-            if let held = session.statements.heldViews?[view.key.name] {
-                if !scope.expanding.isEmpty, server.views.isInvalidated(held, by: view) {
-                    observer.log(.warning, view.warningOfEarlierRows + "; repeat the transaction")
-                }
-                return held
-            }
+            if let held = session.statements.heldViews?[view.key.name] { return held }
             // A definition needs only the columns.
             if scope.isDefining { return MemoryTable(view.name, view.definition.fields, []) }
             if let settled = self.viewTables[view.key] { return settled }
-            // The catalog may have changed since the statement was described.
-            let known: (any Table)? = described.first {
-                $0.summary == view.name && !server.views.isInvalidated($0, by: view)
-            }
+            let known: (any Table)? = described.first { $0.summary == view.name }
             if let known, session.statements.heldViews == nil { return known }
             let applied: StoredObject = session.settings.applied(to: view)
             let table =
@@ -137,18 +131,26 @@ final class StatementResolver: StatementComponent, TableResolver {
     /// Chooses a common version of the views that have just been bound, and returns whether they must be bound again.
     func settleViews() throws(QueryError) -> Bool {
         let read = exchange(&self.unsettled, with: [])
-        if let warning = self.scope?.warningOfMixedDefinitions, warning != self.session.statements.describedWarning {
-            self.session.observer.log(.warning, warning)
+        let sides: GroupSides = self.session.server == nil ? GroupSides() : self.scope?.sides ?? GroupSides()
+        try self.checkDefinitions(sides, replacing: [])
+        if let stalled = sides.stalled {
+            self.notify(
+                "the statement reads the definitions from before an unfinished deployment, which is waiting for "
+                    + "\(stalled); correct that definition and run its file again, or restore the earlier definitions"
+            )
         }
         guard !read.isEmpty else { return false }
         let provider = if let server = self.session.server { server.views } else { try self.options.viewProvider?() }
         guard let views = provider else { return false }
-        var reads: ViewReads = exchange(&self.session.statements.viewReads, with: ViewReads())
-        defer { self.session.statements.viewReads = reads }
+        var reads: ViewReads = self.session.statements.viewReads
         reads.allowsSkew = self.session.settings.allowsSkew || self.session.settings.allowsStale
         let tables = try views.commonVersion(of: read, &reads, cancellation: self.cancellation) {
             self.session.observer.log(.warning, $0)
         }
+        if zip(read, tables).contains(where: { $0.table !== $1 }) {
+            try self.checkDefinitions(sides, replacing: tables)
+        }
+        defer { self.session.statements.viewReads = reads }
         for (entry, table) in zip(read, tables) {
             self.viewTables[entry.view.key] = table
             reads.held?[entry.view.key.name] = table
@@ -156,11 +158,28 @@ final class StatementResolver: StatementComponent, TableResolver {
         return zip(read, tables).contains { $0.table !== $1 }
     }
 
+    /// Throws if the statement would combine both sides of a deployment, given the snapshots that replace the bound ones.
+    private func checkDefinitions(_ sides: GroupSides, replacing chosen: [any Table]) throws(QueryError) {
+        guard let views = self.session.server?.views, let scope, !self.session.settings.allowsStale else { return }
+        let tables: [any Table] = scope.tables.values.map { own in chosen.first { $0.summary == own.summary } ?? own }
+        guard sides.areMixed(tables.compactMap(views.version)) else { return }
+        let cause: String = "the statement would combine the old and the new definitions of a deployment"
+        guard self.session.statements.heldViews?.isEmpty != false else { throw .unrepeatable(cause) }
+        guard let stalled = sides.stalled else {
+            let help: String = "run it again when the views have caught up, or SET allow_stale = true"
+            throw QueryError(Self.mixedDefinitions, cause, help: help)
+        }
+        let help: String = "correct that definition and run its file again, or SET allow_stale = true"
+        throw QueryError("not-ready", "\(cause), which is waiting for \(stalled)", help: help)
+    }
+
     /// Lets the next statement of a connection read newer snapshots.
     func releaseViews() { if self.session.server != nil { self.viewTables = [:] } }
 
     private func checkAccess(to reference: TableReference) throws(QueryError) {
-        if self.scope == nil, let server = self.session.server { self.use(try server.store.cached(), of: server) }
+        if self.scope == nil, let server = self.session.server {
+            self.use(try server.store.cached().published, of: server)
+        }
         try self.scope?.checkAccess(to: reference)
     }
 

@@ -5,7 +5,8 @@ extension QueryError {
     private static let codes: [String: String] = [
         "08007": "outcome-unknown",
         "08P01": "parameter-count",
-        "0A000": "unsupported changed-columns parquet-unsupported unbounded-sort updating-result unproved-key",
+        "0A000":
+            "unsupported changed-columns parquet-unsupported unbounded-sort updating-result unproved-key skewed-inputs",
         "21000": "too-many-rows",
         "22001": "text-too-long",
         "22003": "overflow unrepresentable-value inexact-decimal",
@@ -15,6 +16,7 @@ extension QueryError {
         "22P04": "invalid-record",
         "23502": "null-value not-null",
         "23505": "duplicate-key",
+        "25001": "active-transaction",
         "2BP01": "dependent-objects",
         "3F000": "unknown-schema",
         "40001": "concurrent-change",
@@ -43,7 +45,7 @@ extension QueryError {
         "53200": "out-of-memory parquet-memory",
         "54000": "limit-exceeded too-large lookup-too-large",
         "54001": "too-complex",
-        "55000": "not-ready",
+        "55000": "not-ready mixed-definitions",
         "57014": "cancelled",
         "57P03": "no-leader",
         "58030": "input output spill-failed write-failed file-changed",

@@ -35,8 +35,8 @@ struct StatementCache {
 
     var viewReads = ViewReads()
 
-    /// The warning about mixed definitions that the client has received with the description of its statement.
-    var describedWarning: String?
+    /// The temporary objects at the start of the open transaction and at each of its savepoints.
+    var marks: [TemporaryObjects] = []
     var heldViews: [String: any Table]? { self.viewReads.held }
 }
 
@@ -97,7 +97,6 @@ extension QuerySession {
         return try self.withRun(text, cancellation) { run throws(QueryError) in
             let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes, modifiers: modifiers)
             self.statements.snapshots = run.resolver.scope.map { Array($0.tables.values) } ?? []
-            self.statements.describedWarning = run.resolver.scope?.warningOfMixedDefinitions
             return statement
         }
     }
@@ -105,7 +104,6 @@ extension QuerySession {
     /// Makes the next statement read the newest snapshots, which is necessary before waiting for the client.
     package func releaseSnapshots() {
         self.statements.snapshots.removeAll(keepingCapacity: true)
-        self.statements.describedWarning = nil
     }
 
     /// Starts or ends a transaction in which every statement sees the same snapshot of each view.
@@ -195,9 +193,7 @@ extension QuerySession {
         let key = name.lowercased()
         self.statements.changeCount += 1
         if key == Dialect.setting { return self.catalog.dialect = try Dialect(named: value) }
-        if key == "datestyle" {
-            return self.settings.dateOrder = try DateOrder(style: value, current: self.settings.dateOrder)
-        }
+        if key == DateOrder.setting { return try self.settings.set(key, to: value, zones: self.zones) }
         if key == "timezone", value == self.settings.zone ?? "UTC" { return }
         let isWord = key.utf8.allSatisfy { $0 == UInt8(ascii: "_") || $0 &- UInt8(ascii: "a") < 26 }
         let text =

@@ -1,3 +1,4 @@
+internal import CatalogCore
 internal import Columns
 internal import Expressions
 internal import FluentSyntax
@@ -163,7 +164,7 @@ struct StatementDescriber: StatementComponent {
         guard let inline = InlineQuery(query.plan) else { return (draft, nil) }
         if statement.fields ?? query.fields == query.fields, !self.text.mayComputeLargeValue,
             statement.lookup?.plan.version != version || statement.lookup?.plan.isObsolete == true,
-            self.binder.resolver.scope?.warningOfMixedDefinitions == nil,
+            self.binder.resolver.scope?.sides.isChanging != true,
             let plan = KeyLookup(inline, text: bytes, uses: parameters.uses, version: version),
             let literals = plan.literals(in: bytes)
         {

@@ -101,6 +101,7 @@ struct DefinitionBuilder: StatementComponent {
     ) throws(QueryError) -> Bound {
         let scope = self.resolver.use(state, of: self.server)
         (scope.isDefining, scope.outermost, self.resolver.draft) = (true, visible, JobDraft())
+        scope.isRepeating = state[object.key]?.definition.text == object.definition.text
         var bound = Bound(object: object)
         if !keepsSchema { bound.object.definition.inferred = nil }
         try self.session.time.at(self.resolver.draft.nowMicroseconds).apply { () throws(QueryError) in
@@ -141,6 +142,7 @@ struct DefinitionBuilder: StatementComponent {
         if kind == .view || kind == .materializedView, environment.existingPath != ["public"] {
             definition.searchPath = environment.existingPath
         }
+        if kind.namespace == .relation { definition.dateOrder = self.session.settings.dateOrder }
         return StoredObject(kind, name: full, definition)
     }
 
@@ -175,7 +177,7 @@ struct DefinitionBuilder: StatementComponent {
             object.definition.fields = function.parameters + [Field("result", function.type)]
             return nil
         case .stored(.createView(_, let columns, _, let query)):
-            let bound = try TimeContext.inDefinition { () throws(QueryError) in try context.bind(query) }
+            let bound = try context.bind(query)
             object.definition.fields = try Self.renamed(bound.query?.fields ?? [], to: columns)
             for (index, field) in object.definition.fields.enumerated() where field.type == .text || field.type == .json
             {
@@ -185,7 +187,6 @@ struct DefinitionBuilder: StatementComponent {
         default: return nil
         }
         try Self.check(object.definition.fields)
-        if object.kind != .table, let warning = self.session.time.definitionWarning { context.warn?(warning) }
         object.definition.plannerGeneration = context.identifiers.neededGeneration
         object.definition.dependencies = scope.used.sorted { $0.key < $1.key }.map { .init($0, columnCount: $1) }
         if object.kind == .materializedView { object.definition.settings["timezone"] = self.session.settings.zone }

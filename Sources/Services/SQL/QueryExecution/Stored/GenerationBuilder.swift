@@ -1,6 +1,7 @@
 internal import CatalogCore
 internal import Columns
 internal import CoreTypes
+internal import Expressions
 internal import JobsCore
 internal import SQLBinder
 internal import SQLSyntax
@@ -30,12 +31,15 @@ struct GenerationBuilder: StatementComponent {
     }
 
     private static let viewOptions = [
-        "allow_partial", "allow_skew", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh",
+        "allow_partial", "allow_skew", "allow_stale", "freshness", "lookup", "max_size", "order_by", "parallelism",
+        "refresh",
         "retain",
     ]
 
     /// The errors for operations that a query over the view can perform, but a stream cannot.
     private static let streamRefusals = ["unbounded-sort", "missing-watermark", "not-repeatable"]
+
+    private static let skewedInputs: String = "skewed-inputs"
 
     private static let clockCalls = [
         "now", "today", "transaction_timestamp", "statement_timestamp", "clock_timestamp", "unix_timestamp", "age",
@@ -50,6 +54,22 @@ struct GenerationBuilder: StatementComponent {
 
     /// Returns the generation that has the newest rules with which the query can be planned.
     func candidate() throws(QueryError) -> Candidate {
+        var candidate: Candidate = try self.candidateWithNewestRules()
+        try self.checkStaysCurrent(candidate.plan)
+        guard self.session.server?.dryRun == nil else { return candidate }
+        // The job reads the tables later, so a change in between costs only a needless rebuild. It also reports errors.
+        do {
+            candidate.generation.lookupDigest = try candidate.plan.lookupDigest(
+                self.streamFormats,
+                self.session.options
+            )
+        } catch {
+            candidate.generation.lookupDigest = ""
+        }
+        return candidate
+    }
+
+    private func candidateWithNewestRules() throws(QueryError) -> Candidate {
         // The choice of a capture does not decide whether a view is valid.
         guard self.session.options.offline == nil else { return try self.candidateWithOwnSlots() }
         let own = try self.namingLookups(of: self.candidateWithOwnSlots())
@@ -99,7 +119,8 @@ struct GenerationBuilder: StatementComponent {
         }
         if self.mentionsClock, let timed = try self.timedCandidate(with: streamed.union(.followsClock)) { return timed }
         do { return try self.candidate(with: streamed) } catch {
-            guard !streamed.isEmpty, !self.draft.isEndless, error.cause == .query else { throw error }
+            guard !streamed.isEmpty, !self.draft.isEndless, error.cause == .query, error.code != Self.skewedInputs
+            else { throw error }
             var batch = try self.candidate(with: [])
             batch.warnings = [
                 "the view is a batch view, because it cannot follow its input: \(error.message); \(error.help)"
@@ -145,22 +166,20 @@ struct GenerationBuilder: StatementComponent {
             if self.origins(capture: plain.generation.capture?.name).unversioned == nil { return plain }
         }
         let expands = !job.isBatch && rules.contains(.followsViews) && !options.allowsSkew
-        var expanded = expands ? try expansion.views(below: self.view, keeping: []) : []
-        var candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)
-        guard candidate.plan.meaning.isVolatile else { return candidate }
-        // A second evaluation of these views would not give the values that they have stored.
-        var kept: [StoredObject] = []
-        for view in expanded {
-            guard let script = self.scope.catalog[view.key]?.current?.script else { continue }
-            if try self.plan(script).stream?.isVolatile == true { kept.append(view) }
+        let expanded = expands ? try expansion.views(below: self.view) : []
+        let candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)
+        // A second evaluation of such a view would not give the values that it has stored.
+        for view in expanded where candidate.plan.meaning.isVolatile {
+            guard let script = self.scope.catalog[view.key]?.current?.script,
+                try self.plan(script).stream?.isVolatile == true
+            else { continue }
+            throw QueryError(
+                Self.skewedInputs,
+                "the view would see a change in '\(view.name)' and in its other inputs at different times, because it "
+                    + "cannot recompute values such as random() and PROCTIME()",
+                help: "add WITH (allow_skew = true) to accept that"
+            )
         }
-        guard let first = kept.first else { return candidate }
-        expanded = try expansion.views(below: self.view, keeping: Set(kept.map(\.key)))
-        candidate = try self.candidate(with: rules, expanding: expanded, sharesDeadLetters: sharesDeadLetters)
-        candidate.warnings.append(
-            "the view can see a change in '\(first.name)' and in its other inputs at different times, because it cannot "
-                + "recompute values such as random() and now(); add WITH (allow_skew = true) to accept that"
-        )
         return candidate
     }
 
@@ -202,7 +221,7 @@ struct GenerationBuilder: StatementComponent {
         let logs = try plan.draft.inputs.map { input throws(QueryError) in
             try self.streamFormats.transactionLog(of: input.reference)
         }
-        definition.traits?.isDerived = !logs.contains(nil) && plan.stream?.clockWarning == nil
+        definition.traits?.isDerived = !logs.contains(nil) && plan.stream?.readsArrivalTime != true
         var generation = Generation(id: Generation.randomID(), script: script, definition: definition)
         (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
         generation.isStreaming = plan.stream != nil
@@ -221,6 +240,9 @@ struct GenerationBuilder: StatementComponent {
         if let zone = self.session.settings.zone { head += "SET timezone = '\(zone)';\n" }
         if case let limit = self.context.catalog.environment.recursionLimit, limit != SQLLimits.iterations {
             head += "SET recursion_limit = \(limit);\n"
+        }
+        if case let order = self.view.definition.dateOrder, order != .monthFirst {
+            head += "SET \(DateOrder.setting) = '\(order.rawValue)';\n"
         }
         let path = self.view.definition.searchPath.map(\.asQuotedName)
         return path.isEmpty ? head : head + "SET search_path = \(path.joined(separator: ", "));\n"
@@ -276,27 +298,40 @@ struct GenerationBuilder: StatementComponent {
         }
         guard options.refreshMilliseconds == nil else { return warnings }
         let (periodic, live) = ("add WITH (refresh = '1 min')", "a table with follow = true, a topic or change capture")
-        guard let stream = plan.stream else {
+        guard plan.stream != nil else {
             let cause = "the view reads no stream, so it changes only with REFRESH MATERIALIZED VIEW"
             return warnings + ["\(cause); \(periodic), or read \(live)"]
         }
-        let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
-        let exception = plan.isRebuiltByRefresh(self.streamFormats) ? "except" : "even"
-        let canBeBatch = self.draft.inputs.allSatisfy {
-            self.streamFormats.hasEnd($0.reference) || (try? self.streamFormats.transactionLog(of: $0.reference)) != nil
+        guard !self.readsLookupsOnce else { return warnings }
+        return warnings
+            + plan.boundedTables(self.streamFormats).map {
+                "the view applies changes to '\($0)' only with REFRESH MATERIALIZED VIEW; to follow them, read \(live)"
+            }
+    }
+
+    private var readsLookupsOnce: Bool { self.written.contains { $0.name.key == "lookup" } }
+
+    /// Throws if the rows of a stream would soon differ from the result of its query.
+    private func checkStaysCurrent(_ plan: PlannedView) throws(QueryError) {
+        guard let stream = plan.stream else { return }
+        if stream.freezesClock {
+            throw QueryError(
+                "unsupported",
+                "the view cannot follow the current time, because it would read now() only once for each row",
+                help: "use it only in comparisons such as ts > now() - INTERVAL '1 hour', compute this part in a plain "
+                    + "view that reads the materialized view, or write PROCTIME() for the time at which a row arrives"
+            )
         }
-        let advice = canBeBatch ? "\(periodic), or read \(live)" : "to follow them, read \(live)"
-        warnings += Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted().map {
-            "the view does not follow changes to '\($0)', \(exception) with REFRESH; \(advice)"
-        }
-        // The job reports this itself, but a check starts none.
-        if self.session.server?.dryRun != nil, let warning = stream.clockWarning {
-            warnings.append("\(self.view.title) may be wrong: \(warning)")
-        }
-        guard stream.readsClock, stream.clockWarning == nil else { return warnings }
-        return warnings + [
-            "the view does not update the values that it computes from the current time; compute them in the queries that read the view"
-        ]
+        // The rebuild of a stored definition reads the table again, so it must remain possible.
+        guard !self.readsLookupsOnce, !self.scope.isRepeating,
+            let table = plan.boundedTables(self.streamFormats, where: \.isDatabase).first
+        else { return }
+        throw QueryError(
+            "unsupported",
+            "the view would read the table '\(table)' only once, and then miss its changes",
+            help: "declare that table with a connector that follows it, such as 'postgres-cdc', or add "
+                + "WITH (lookup = 'once') to read it again only with REFRESH"
+        )
     }
 
     private func checkInputs(_ job: ViewJob) throws(QueryError) {
@@ -366,6 +401,8 @@ struct GenerationBuilder: StatementComponent {
             case "allow_skew": options.allowsSkew = flag
             default: options.allowsPartial = flag
             }
+        case "lookup":
+            guard text.lowercased() == "once" else { throw invalid("'once'") }
         case "parallelism":
             guard let count = Int(text), (1...RunSettings.parallelismLimit).contains(count) else {
                 throw invalid("a number from 1 to \(RunSettings.parallelismLimit)")

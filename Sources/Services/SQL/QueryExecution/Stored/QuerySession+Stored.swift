@@ -31,8 +31,11 @@ package protocol ViewProvider: Sendable {
         warn: (String) -> Void
     ) throws(QueryError) -> [any Table]
 
-    /// Returns whether earlier rows of a view would mix their definition with those that the catalog has now.
-    func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool
+    /// Returns the version of the rows of a materialized view, or nil for any other table.
+    func version(of table: any Table) -> SourceVersion?
+
+    /// Asks views to catch up with their inputs, and returns when newer rows may have been loaded.
+    func awaitNewerRows(of views: [StoredObject], cancellation: QueryCancellation) throws(QueryError)
 
     /// Returns a table such as `weir.views`, or nil if there is none with this name.
     func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)?

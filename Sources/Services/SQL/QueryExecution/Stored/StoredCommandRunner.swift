@@ -174,7 +174,7 @@ struct StoredCommandRunner: StatementComponent {
         guard case .stored(.subscribe(let name)) = statement.kind else {
             throw QueryError("internal", "the statement is not a subscription")
         }
-        return try self.view(name, in: self.server.store.latest())
+        return try self.view(name, in: self.server.store.latest().published)
     }
 
     func subscriptionFields(_ statement: Statement) throws(QueryError) -> [Field] {

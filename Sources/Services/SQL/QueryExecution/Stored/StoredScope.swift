@@ -1,5 +1,6 @@
 internal import CatalogCore
 internal import Columns
+internal import Expressions
 internal import FluentSyntax
 internal import SQLBinder
 internal import SQLSyntax
@@ -19,11 +20,13 @@ final class StoredScope: StoredObjects {
     var isAdmin = true
     var viewTable: ((StoredObject) throws(QueryError) -> (any Table)?)?
     var systemTable: (String) throws(QueryError) -> (any Table)? = { _ in nil }
-    var warn: ((String) -> Void)?
     var expanding: [String] = []
 
     /// Whether the statement is a definition that will be stored.
     var isDefining = false
+
+    /// Whether the catalog already has that definition, which an earlier release may have accepted.
+    var isRepeating = false
 
     /// The only objects that the statement itself sees, if it is a definition that has been bound before.
     var outermost: [Definition.Dependency]?
@@ -50,9 +53,7 @@ final class StoredScope: StoredObjects {
 
     var relationNames: [String] { self.catalog.names(in: .relation) }
     var schemas: [String] { self.catalog.schemas }
-    var warningOfMixedDefinitions: String? {
-        self.isDefining ? nil : self.catalog.warningOfMixedDefinitions(in: self.used.keys)
-    }
+    var sides: GroupSides { self.isDefining ? GroupSides() : GroupSides(of: Array(self.used.keys), in: self.catalog) }
     private var isInNewDefinition: Bool { self.isDefining && self.expanding.isEmpty }
 
     /// The only objects that are visible inside the stored definition that is being bound, or nil outside of one.
@@ -86,6 +87,7 @@ final class StoredScope: StoredObjects {
         let fields = Array(definition.fields.prefix(count))
         var relation = StoredRelation(object.name, .definition(try object.statement()), fields: fields)
         (relation.inferred, relation.searchPath) = (definition.inferred, definition.searchPath)
+        relation.dateOrder = definition.dateOrder
         relation.dialect = try Dialect(named: definition.settings[Dialect.setting] ?? "weir")
         return relation
     }
@@ -139,7 +141,12 @@ final class StoredScope: StoredObjects {
             $0.hasSuffix(".avsc") || $0.hasSuffix(".proto")
         }
         for path in paths + files.values.compactMap(\.text) + schemas {
-            try self.checkOption("path", literal: path)
+            if !self.secrets.contains(path) {
+                try self.checkOption("path", literal: path)
+            } else if !["http://", "https://"].contains(where: path.lowercased().hasPrefix) {
+                let message = "only an HTTP URL can be a secret path, because plans and errors hide only its query"
+                throw QueryError("invalid-definition", message, help: "write the path itself")
+            }
             guard !path.hasPrefix("/"), !path.contains("://") else { continue }
             let message = "a stored definition cannot contain the relative path '\(path)'"
             throw QueryError("invalid-definition", message, help: "use an absolute path that all nodes can read")
@@ -148,27 +155,22 @@ final class StoredScope: StoredObjects {
 
     func checkOption(_ name: String, literal: String?) throws(QueryError) {
         guard let literal else {
-            if WebCredentials.isHeader(name) { return }
+            if WebCredentials.isHeader(name) || name == "path" { return }
             if Secret.isSecret(name) || Self.loginOptions.contains(where: name.hasSuffix) { return }
             let message = "the option \(name) cannot be a secret, because plans and errors show its value"
             throw QueryError("invalid-definition", message, help: "write the value itself")
         }
+        let isCertain: Bool = Secret.isSecret(name, value: literal)
         guard self.isInNewDefinition, !literal.isEmpty,
-            Secret.isSecret(name, value: literal) || WebCredentials.areContained(in: literal, ofOption: name)
+            isCertain || !self.isRepeating && WebCredentials.areContained(in: literal, ofOption: name)
         else { return }
         let written: String = name.contains(".") ? "'\(name)'" : name
-        let target =
-            WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : written + " ="
-        let help = "run CREATE SECRET name AS '…', and write \(target) SECRET name"
-        // Earlier releases accepted the credentials that only their names suggest, and a path cannot be a secret.
-        guard Secret.isSecret(name, value: literal) else {
-            let warning =
-                "the option \(name) seems to contain credentials, which only administrators see in the definition, but "
-                + "which plans, errors and backups can show"
-            self.warn.take()?(name == "path" ? warning : "\(warning); \(help)")
-            return
-        }
-        let message = "the option \(name) contains credentials, but every user can read a stored definition"
+        let target: String = WebCredentials.isHeader(name) ? "its value as" : written + " ="
+        let message: String =
+            isCertain
+            ? "the option \(name) contains credentials, but every user can read a stored definition"
+            : "the option \(name) seems to contain credentials, which plans, errors and backups would show"
+        let help: String = "run CREATE SECRET name AS '…', and write \(target) SECRET name"
         throw QueryError("invalid-definition", message, help: help)
     }
 
@@ -189,6 +191,12 @@ final class StoredScope: StoredObjects {
 }
 
 extension Definition {
+    /// The order in which the definition reads a date such as `02/03/2024`.
+    var dateOrder: DateOrder {
+        get { self.settings[DateOrder.setting].flatMap(DateOrder.init) ?? .monthFirst }
+        set { self.settings[DateOrder.setting] = newValue == .monthFirst ? nil : newValue.rawValue }
+    }
+
     /// The schemas of the search path, which are separated by dots because their names cannot contain one.
     var searchPath: [String] {
         get { self.settings["search_path"]?.split(separator: ".").map { String($0) } ?? [] }

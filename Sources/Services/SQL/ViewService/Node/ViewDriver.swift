@@ -143,6 +143,10 @@ final class ViewDriver {
             reconciler.verdicts[pending.id] = self.verdict(on: job, pending.options, replacing: old, reconciler.present)
         }
         try self.examineCaptures(for: &reconciler, jobs, ledger)
+        let doubted = Set(self.samples.filter { $0.doubt != nil }.compactMap(\.job))
+        reconciler.corrected = Set(
+            jobs.filter { doubted.contains($1.id) || ledger[$1.id]?.programFailure?.fault == .needsSnapshot }.keys
+        )
         let now = SystemWallClock().millisecondsSince1970
         var steps = reconciler.steps(at: now)
         if !steps.isEmpty, !isChanged {

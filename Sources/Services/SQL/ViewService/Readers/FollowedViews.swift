@@ -92,9 +92,10 @@ struct FollowedViews {
     /// The time after which an unused view is evicted, if the views do not all fit in memory.
     private static let unusedLimit = Duration.seconds(600)
 
-    /// The views by OID.
+    /// The published views by OID, and the unpublished generations by the OID of ``StoredObject/unpublished``.
     var views: [Int: FollowedView] = [:]
     var catalog: CatalogState?
+    private(set) var published: CatalogState?
     var generations = JobsLink.Generations()
 
     /// The numbers of the last rounds that have started and succeeded in reading the catalog and the jobs.
@@ -114,11 +115,13 @@ struct FollowedViews {
     /// Records the result of a round.
     mutating func update(_ catalog: CatalogState, _ generations: JobsLink.Generations, round: UInt64, at now: Duration)
     {
-        let time: Int64 = SystemWallClock().millisecondsSince1970
         let isChanged = catalog.version != self.catalog?.version
+        if isChanged { self.published = catalog.published }
         (self.catalog, self.generations, self.finishedRound, self.contactAt) = (catalog, generations, round, now)
         for (oid, var view) in self.views where view.firstRound <= round {
-            if isChanged || view.object == nil { view.object = catalog[view.key].flatMap { $0.oid == oid ? $0 : nil } }
+            if isChanged || view.object == nil {
+                view.object = (oid < 0 ? catalog : self.published)?[view.key].flatMap { $0.oid == abs(oid) ? $0 : nil }
+            }
             let job = view.object?.current.flatMap { generations.jobs[$0.id] }
             if job?.checkpoint?.digest != view.job?.checkpoint?.digest {
                 (view.wantedRound, view.retryAt) = (round, now)
@@ -128,7 +131,7 @@ struct FollowedViews {
             if job?.id != view.job?.id { view.health.warnings = [] }
             if job?.epoch != view.job?.epoch { view.health.checkAt = now }
             if isChanged,
-                !view.health.warnings.isEmpty || view.object?.hasLineageWarnings(in: catalog, now: time) == true
+                !view.health.warnings.isEmpty || view.object?.lineageWarnings(in: self.published).isEmpty == false
             {
                 view.health.checkAt = now
             }
@@ -239,6 +242,15 @@ struct FollowedViews {
             outdated.removeLast().revoke()
             self.evictionCount += 1
         }
+    }
+}
+
+extension StoredObject {
+    /// The copy under which a process follows the newest generation while readers still see an earlier one.
+    var unpublished: StoredObject {
+        var copy: StoredObject = self
+        copy.oid = -abs(self.oid)
+        return copy
     }
 }
 

@@ -26,6 +26,8 @@ extension QueryError {
 
 /// One snapshot of a view as a table, whose scans fail once it has been revoked.
 final class ServedSnapshot: KeyedTable, SnapshotHolder {
+    /// The key in ``FollowedViews/views``.
+    let oid: Int
     let generation: String
     let job: UInt64
     let version: SourceVersion
@@ -51,6 +53,7 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
 
     init(
         _ table: ViewTable,
+        oid: Int,
         generation: String,
         job: UInt64,
         loss: String?,
@@ -60,7 +63,7 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
         loadedAt: Duration
     ) {
         (self.job, self.loss, self.version, self.versions) = (job, loss, version, versions)
-        (self.doubt, self.rowError) = (checkpoint.doubt, checkpoint.rowError)
+        (self.oid, self.doubt, self.rowError) = (oid, checkpoint.doubt, checkpoint.rowError)
         (self.generation, self.loadedAt, self.current) = (generation, loadedAt, table.current)
         (self.summary, self.fields) = (table.summary, table.fields)
         (self.statistics, self.keyColumns) = (table.statistics, table.keyColumns)

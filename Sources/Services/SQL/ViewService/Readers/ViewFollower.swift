@@ -269,11 +269,12 @@ final class ViewFollower: Sendable {
         }
         return ServedSnapshot(
             table,
+            oid: oid,
             generation: generation.id,
             job: committed.job,
             loss: loss,
             of: checkpoint,
-            version: checkpoint.version(ofView: oid, job: committed.job, generation: generation.createdAt),
+            version: checkpoint.version(ofView: object.oid, job: committed.job, generation: generation.createdAt),
             // A snapshot that is revoked must not keep its rows.
             versions: self.servesClients ? [] : versions,
             loadedAt: self.clock.now

@@ -47,7 +47,7 @@ extension ViewReaders {
             }
             if starts {
                 hasStarted = true
-                self.checkHealth(of: view, startedAt: now, wakeup)
+                self.startCheck(of: view, startedAt: now, wakeup)
             }
             guard let health else { return [] }
             if let found = health.result(at: now, hasStarted: hasStarted) { return found }
@@ -57,7 +57,7 @@ extension ViewReaders {
 
     private func warnings(ofBatch view: StoredObject) -> [HealthWarning] {
         let now = self.follower.clock.now
-        let (known, catalog) = self.follower.state.withLock { ($0.generations, $0.catalog) }
+        let (known, catalog) = self.follower.state.withLock { ($0.generations, $0.published) }
         guard let object = catalog?[view.key] else { return [] }
         let lag = self.follower.manifests.lag(of: object, in: catalog, known.jobs, known.present)
         let others: [HealthWarning] = [lag].compactMap(\.self) + object.lineageWarnings(in: catalog)
@@ -73,18 +73,10 @@ extension ViewReaders {
     }
 
     /// Asks for the health of a view's job on another thread, so that a late reply still reaches later reads.
-    private func checkHealth(of view: StoredObject, startedAt start: Duration, _ wakeup: Wakeup) {
+    private func startCheck(of view: StoredObject, startedAt start: Duration, _ wakeup: Wakeup) {
         let check: @Sendable () -> Void = { [follower] in
-            let (known, catalog, served) = follower.state.withLock {
-                ($0.generations, $0.catalog, $0.views[view.oid]?.served?.version)
-            }
-            let object: StoredObject = catalog?[view.key] ?? view
-            var sample = follower.manifests.sample(of: object, in: catalog, known.jobs, [])
-            // The rows that are served can be older than the newest manifest.
-            let now: Int64 = SystemWallClock().millisecondsSince1970
-            if let mixed = object.warningOfMixedInput(in: catalog, changedAt: .max, served, now: now) {
-                sample.health = JobHealth(sample.health.warnings + [mixed], checkpointAt: sample.health.checkpointAt)
-            }
+            let (known, catalog) = follower.state.withLock { ($0.generations, $0.published) }
+            var sample = follower.manifests.sample(of: catalog?[view.key] ?? view, in: catalog, known.jobs, [])
             let isTimely: @Sendable () -> Bool = { follower.clock.now - start < CheckedHealth.timeout }
             let reply = try? self.addHealth(
                 to: &sample,
@@ -105,7 +97,7 @@ extension ViewReaders {
         let (catalog, known) = self.follower.state.withLock { state in
             state.views[view.oid]?.health.invalidate()
             if let followed = state.views[view.oid] { state.store(followed, view.oid) }
-            return (state.catalog, state.generations)
+            return (state.published, state.generations)
         }
         guard let object = catalog?[view.key], object.freshness != nil else { return }
         var sample = self.follower.manifests.sample(of: object, known.jobs, known.present)
@@ -132,6 +124,9 @@ extension ViewReaders {
             var input = self.follower.manifests.sample(of: capture, in: catalog, known.jobs, [])
             _ = try self.addHealth(to: &input, of: capture, in: nil, known, link)
             sample.follow(capture: input)
+        }
+        if let catalog, let inherited = self.follower.manifests.defect(below: view, in: catalog, known.jobs, present) {
+            sample.health = JobHealth(sample.health.warnings + [inherited], checkpointAt: sample.health.checkpointAt)
         }
         let lag: Int64? = report?.streams.first.flatMap { StreamStatus(parsing: $0) }?.lagRecords
         return (lag, isWaiting ? report?.startup?.reason : nil)

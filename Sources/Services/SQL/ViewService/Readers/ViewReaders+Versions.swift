@@ -3,7 +3,7 @@ package import Columns
 internal import CoreTypes
 internal import Environment
 internal import JobManagement
-internal import JobsCore
+package import JobsCore
 internal import Locks
 internal import Platform
 package import QueryExecution
@@ -31,6 +31,9 @@ extension ViewReaders {
     /// The wait after which the jobs of the views are asked to catch up, and the interval between such requests.
     private static let hurryTimes: (delay: Duration, interval: Duration) = (.milliseconds(200), .seconds(1))
 
+    /// The pause in which the checkpoints that a round has found can be loaded.
+    private static let loadPauseMilliseconds: Int64 = 10
+
     /// The time for which transactions expect to read a view again.
     private static let companionTime = Duration.seconds(600)
 
@@ -42,7 +45,9 @@ extension ViewReaders {
     ) throws(QueryError) -> [any Table] {
         let now: Duration = self.follower.clock.now
         let members: [Member] = read.compactMap { view, table in
-            (table as? ServedSnapshot).map { Member(view: view, newest: $0, mark: reads.marks[view.key.name]) }
+            (table as? ServedSnapshot).map {
+                Member(view: $0.oid < 0 ? view.unpublished : view, newest: $0, mark: reads.marks[view.key.name])
+            }
         }
         let fixed: [ServedSnapshot] = reads.held?.values.compactMap { $0 as? ServedSnapshot } ?? []
         let bound: [Member] = members.filter { $0.view.current?.options.allowsStale != true && !reads.allowsSkew }
@@ -50,36 +55,38 @@ extension ViewReaders {
         if bound.count + fixed.count > 1 || reads.held != nil && !bound.isEmpty {
             let reserved: [ServedSnapshot] = reads.reserved.compactMap { $0 as? ServedSnapshot }
             let others: [Member] = reads.held == nil ? [] : self.companions(of: bound, reads, at: now)
+            try self.checkOrigins(of: fixed, before: bound)
             let found = try self.choose(bound, others, fixed: fixed, reserved: reserved, cancellation, warn)
-            self.warningOfDrop(in: fixed, before: bound).map(warn)
             chosen = Dictionary(zip(bound.map(\.view.key.name), found)) { $1 }
             reads.reserved += found.dropFirst(bound.count).map { $0 as any Table }
         }
         for member in members {
             let name: String = member.view.key.name
-            if let older = chosen[name], older !== member.newest, self.isInvalidated(older, by: member.view) {
-                warn(member.view.warningOfEarlierRows)
-            }
             reads.marks[name] = max(reads.marks[name] ?? .zero, (chosen[name] ?? member.newest).loadedAt)
         }
         return read.map { chosen[$0.view.key.name] ?? $0.table }
     }
 
-    package func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool {
-        view.current?.invalidatesOldRows == true && (table as? ServedSnapshot)?.generation != view.current?.id
+    package func version(of table: any Table) -> SourceVersion? { (table as? ServedSnapshot)?.version }
+
+    package func awaitNewerRows(of views: [StoredObject], cancellation: QueryCancellation) throws(QueryError) {
+        self.hurryJobs(of: views)
+        try self.follower.synchronize(cancellation)
+        Wakeup().wait(milliseconds: Self.loadPauseMilliseconds)
     }
 
-    /// Returns a warning if an origin of a transaction's rows is gone, because an unrelated view may be its successor.
-    private func warningOfDrop(in fixed: [ServedSnapshot], before members: [Member]) -> String? {
+    /// Throws if an origin of a transaction's rows is gone, because an unrelated view may be its successor.
+    private func checkOrigins(of fixed: [ServedSnapshot], before members: [Member]) throws(QueryError) {
         for old in fixed {
             guard let new = members.first(where: { !$0.newest.version.isRelated(to: old.version) }),
                 let catalog = self.follower.state.withLock({ $0.catalog }),
                 !Set(catalog.materializedViews.map(\.oid)).isSuperset(of: old.version.origins.keys)
             else { continue }
-            return "the transaction can see a change in '\(new.view.name)' that it does not see in '\(old.summary)', "
-                + "because that view or its input has been dropped; repeat the transaction"
+            throw .unrepeatable(
+                "cannot read '\(new.view.name)' at the version of '\(old.summary)', because that view or its input has "
+                    + "been dropped"
+            )
         }
-        return nil
     }
 
     /// Returns the related views that other transactions have read, and keeps the versions of all related ones.
@@ -149,9 +156,18 @@ extension ViewReaders {
             }
             return nil
         }
-        guard found == nil || self.follower.clock.now - start >= limit else { return found ?? [] }
-        warn(self.warning(about: members, fixed: fixed, isOlder: found != nil))
-        return found ?? members.map(\.newest)
+        if let found, self.follower.clock.now - start < limit { return found }
+        let (slow, fast, isFixed) = self.gap(among: members, fixed: fixed)
+        if found == nil, isFixed {
+            throw .unrepeatable("cannot read \(fast) at the version of \(slow), which is no longer available")
+        }
+        let cause: String = "the materialized view \(slow) has not caught up with \(fast)"
+        let advice: String = "SET allow_skew = true reads the newest rows without waiting"
+        guard let found else {
+            throw QueryError("not-ready", "\(cause), so the statement would see a change in only one", help: advice)
+        }
+        warn("\(cause), so the statement reads an earlier version of \(fast); \(advice)")
+        return found
     }
 
     private func keepHistory(of members: [Member]) {
@@ -184,30 +200,25 @@ extension ViewReaders {
         }
     }
 
-    private func warning(about members: [Member], fixed: [ServedSnapshot], isOlder: Bool) -> String {
+    /// Names the view that is furthest behind and one that is ahead of it, and says whether a transaction holds the first.
+    private func gap(among members: [Member], fixed: [ServedSnapshot]) -> (slow: String, fast: String, isFixed: Bool) {
         let newest: [ServedSnapshot] =
             self.candidates(of: members, recentAt: nil, reserved: []).compactMap(\.last) + fixed
         let lagging: [Int] = CommonVersion.lagging(among: newest.map(\.version))
         let behind: Int = lagging.min { newest[$0].version.time < newest[$1].version.time } ?? 0
         let ahead: ServedSnapshot? = newest.first { $0.version.isAhead(of: newest[behind].version) }
         let (slow, fast) = ("'\(newest[behind].summary)'", ahead.map { "'\($0.summary)'" } ?? "another view")
-        if behind >= members.count {
-            return
-                "the transaction can see a change in \(fast) that it does not see in \(slow), because that version is "
-                + "no longer available; repeat the transaction, or read both views in its first statement"
-        }
-        let effect: String =
-            isOlder
-            ? "the statement reads an earlier version of \(fast)" : "the statement can see a change in only one of them"
-        return "the materialized view \(slow) has not caught up with \(fast), so \(effect); "
-            + "SET allow_skew = true reads the newest rows without waiting"
+        return (slow, fast, behind >= members.count)
     }
 
     /// Asks the running jobs of some views, and of the views between them and their origins, to catch up.
     func hurryJobs(of views: [StoredObject]) {
         guard !views.isEmpty else { return }
-        let (catalog, jobs) = self.follower.state.withLock { ($0.catalog, $0.generations.jobs) }
-        guard let catalog else { return }
+        let (catalogs, jobs) = self.follower.state.withLock { ([$0.published, $0.catalog], $0.generations.jobs) }
+        for case let catalog? in catalogs { self.hurryJobs(of: views, in: catalog, jobs) }
+    }
+
+    private func hurryJobs(of views: [StoredObject], in catalog: CatalogState, _ jobs: [String: GenerationJob]) {
         let all: [StoredObject] = views.compactMap { catalog[$0.key] }.flatMap { catalog.followedViews(of: $0) + [$0] }
         var asked: Set<ObjectKey> = []
         for view in all where asked.insert(view.key).inserted && !view.isCapture {

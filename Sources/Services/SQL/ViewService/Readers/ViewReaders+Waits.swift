@@ -52,6 +52,8 @@ extension ViewReaders {
             // A cancellation that arrives after the promotion has no effect.
             guard catalog[view.key]?.current?.id == generation else { throw error }
         }
+        // The caller waits again when the whole deployment is ready.
+        guard self.follower.state.withLock({ $0.catalog?[view.key]?.earlier == nil }) else { return }
         do { try self.awaitLoad(of: view, cancellation) } catch { if error != .cancelled { throw error } }
         self.reportHealth(of: view) { report(.warning($0)) }
     }
@@ -69,6 +71,10 @@ extension ViewReaders {
         var request: (job: UInt64, token: UInt64, round: UInt64)?
         try self.watch(view, cancellation, report) { object throws(QueryError) in
             guard let current = object.current else { return object.pending }
+            if object.earlier?.generation != nil { return try self.awaitPublication(of: object) }
+            if object.isBeingRepaired || current.hasRepairedInput && current.repairCount == 0 {
+                return object.pending ?? current
+            }
             if object.isCapture, self.needsSnapshot(object) {
                 return try self.awaitSnapshot(of: object, since: view, &isHurried)
             }
@@ -163,7 +169,21 @@ extension ViewReaders {
         let checkpoint = job.checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }
         guard let checkpoint, checkpoint.isReady, checkpoint.token >= asked.token else { return job.state == .finished }
         if let error = checkpoint.rowError { throw .failedRow(of: view, error) }
-        return true
+        guard let doubt = checkpoint.doubt, !view.isCapture, !generation.options.allowsStale else { return true }
+        if view.canBeRepaired, generation.repairCount == 0 { return false }
+        throw .wrongRows(of: self.follower.state.withLock { $0.catalog?[view.key] } ?? view, doubt, isPartial: false)
+    }
+
+    /// Returns a generation for which the deployment of a rebuilt view is waiting, or throws if it is not building any.
+    private func awaitPublication(of view: StoredObject) throws(QueryError) -> Generation? {
+        let lagging: [StoredObject] = self.follower.state.withLock { $0.catalog?.lagging(inGroupOf: view) } ?? []
+        guard let first = lagging.first else { return view.current }
+        if let pending = lagging.compactMap(\.pending).first(where: \.isRequested) { return pending }
+        throw QueryError(
+            "not-ready",
+            "cannot refresh \(view.title), because its deployment is waiting for \(first.title)",
+            help: "correct that definition and run its file again, or restore the earlier definitions"
+        )
     }
 
     /// Lets a capture try the tables of an excluded view once more, and returns whether the outcome is still unknown.

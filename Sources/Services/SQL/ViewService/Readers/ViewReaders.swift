@@ -23,8 +23,8 @@ package final class ViewReaders: ViewProvider {
     /// The time that a statement waits for columns that the catalog already shows, before it reads the old ones.
     private static let newColumnsTimeout = Duration.milliseconds(500)
 
-    /// The time that it waits for a generation that has invalidated the old rows, before it reads those and warns.
-    private static let newRowsTimeout = Duration.seconds(5)
+    /// The time that it waits for them if other definitions may have changed with the view.
+    private static let groupColumnsTimeout = Duration.seconds(5)
 
     /// Starts the threads, which are idle until a view is used.
     ///
@@ -72,24 +72,23 @@ package final class ViewReaders: ViewProvider {
         if let id = view.current?.id, let served = gate?.current(of: id) { return served }
         try self.acquire(view, cancellation)
         defer { self.release(view) }
-        let needsCurrent: Bool = view.current?.invalidatesOldRows == true
-        let deadline = self.follower.clock.now + (needsCurrent ? Self.newRowsTimeout : Self.newColumnsTimeout)
-        var isMixed: Bool = false
+        let timeout: Duration = view.hasChangedWithOthers ? Self.groupColumnsTimeout : Self.newColumnsTimeout
+        let deadline: Duration = self.follower.clock.now + timeout
         let (served, warning) = try self.follower.wait(cancellation) { () throws(QueryError) -> Reading? in
             guard let reading = try self.reading(of: view) else { return nil }
-            let (pending, current) = self.follower.state.withLock { state in
-                (state.catalog?[view.key]?.pending?.id, state.views[view.oid]?.object?.current)
+            let isComing: Bool = self.follower.state.withLock { state in
+                [state.catalog?[view.key]?.pending?.id, state.catalog?[view.key]?.current?.id].contains(
+                    view.current?.id
+                )
             }
-            let isReplaced: Bool = pending == view.current?.id || current?.id != reading.served.generation
-            isMixed =
-                reading.served.generation != view.current?.id
-                && (isReplaced ? needsCurrent : current?.invalidatesOldRows == true)
-            let waits = isReplaced && (isMixed || reading.served.fields != view.definition.fields)
+            let waits: Bool =
+                isComing && reading.served.generation != view.current?.id
+                && reading.served.fields != view.definition.fields
             return waits && self.follower.clock.now < deadline ? nil : reading
         }
+        let warnings: [HealthWarning] = try self.checkHealth(of: view)
         if let warning { warn(warning) }
-        if isMixed { warn("\(view.title) is being replaced, so the result may combine old and new definitions") }
-        for found in self.warnings(of: view) {
+        for found in warnings {
             // The warning above is more current and has advice, so it takes the place of one with the same cause.
             let cause = found.kind == .missedChange ? served.doubt : found.kind == .input ? served.loss : nil
             if let warning, warning.contains(cause.flatMap { found.text.contains($0) ? $0 : nil } ?? found.text) {
@@ -100,14 +99,39 @@ package final class ViewReaders: ViewProvider {
         return served
     }
 
-    /// Returns a view's rows for a job, after waiting for a view that is being rebuilt, and stops following it.
-    package func readOnce(_ view: StoredObject) throws(QueryError) -> any Table {
+    /// Returns the warnings of an acquired view, or throws if they show that its rows are wrong.
+    private func checkHealth(of view: StoredObject) throws(QueryError) -> [HealthWarning] {
+        let warnings: [HealthWarning] = self.warnings(of: view)
+        guard view.current?.options.allowsStale != true, let found = warnings.first(where: view.isInvalidated) else {
+            return warnings
+        }
+        throw .wrongRows(of: view, CaptureUse.hidingDigests(in: found.text), isPartial: found.kind == .input)
+    }
+
+    /// Returns a view's rows for the named job, after waiting for a view that is being rebuilt, and stops following it.
+    package func readOnce(_ pinned: StoredObject, forJob name: String) throws(QueryError) -> any Table {
         let cancellation = QueryCancellation { [tenant = Tenant.current] in tenant?.isEvicted != true }
+        let choice = InputChoice(forJob: name, reading: [pinned.key], in: try self.store.latest())
+        let view: StoredObject = choice.unpublished.contains(pinned.oid) ? pinned.unpublished : pinned
         try self.acquire(view, cancellation)
         defer { self.release(view, keeps: false) }
-        return try self.follower.wait(cancellation) { () throws(QueryError) in
-            try self.reading(of: view, waitsForBuild: true)?.served
+        let served: ServedSnapshot = try self.follower.wait(cancellation) { () throws(QueryError) in
+            guard let served = try self.reading(of: view, waitsForBuild: true)?.served else { return nil }
+            // An unchanged view may not have applied the rebuild of its own input yet.
+            guard let catalog = self.follower.state.withLock({ $0.catalog }),
+                case let sides = InputChoice(forJob: name, reading: [pinned.key], in: catalog).sides,
+                sides.areMixed([served.version])
+            else { return served }
+            if let stalled = sides.stalled {
+                throw .wrongRows(of: pinned, "its deployment is waiting for \(stalled)", isPartial: false)
+            }
+            self.hurryJobs(of: [pinned])
+            return nil
         }
+        if let object = self.follower.state.withLock({ $0.views[view.oid]?.object }), object.oid == view.oid {
+            _ = try self.checkHealth(of: object)
+        }
+        return served
     }
 
     package func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor {
@@ -117,6 +141,7 @@ package final class ViewReaders: ViewProvider {
         self.follower.state.withLock { $0.register(position) }
         try self.awaitLoad(of: view, cancellation)
         _ = try self.reading(of: view)
+        _ = try self.checkHealth(of: view)
         return subscription
     }
 
@@ -131,6 +156,7 @@ package final class ViewReaders: ViewProvider {
             followed.gate.state.withLock { $0.usedAt = now }
             state.views[view.oid] = followed
             return followed.served != nil && followed.job?.state != .failed && followed.served?.rowError == nil
+                && followed.served?.doubt == nil
                 || isCutOff && state.contactAt + FollowedViews.silenceLimit <= now
         }
         // A refusal must not rest on outdated knowledge.
@@ -166,10 +192,18 @@ package final class ViewReaders: ViewProvider {
         var warning = object.current?.refreshFailure.map {
             "\(subject) is stale, because its last refresh failed: \($0)"
         }
-        if let loss = followed.served?.loss {
-            warning = "\(subject) was rebuilt from incomplete input: \(loss); replace it with allow_partial = true"
+        let options: ViewOptions? = (view.current ?? object.current)?.options
+        if let loss = followed.served?.loss, options?.allowsPartial != true {
+            let cause: String = "it was rebuilt from incomplete input: \(loss)"
+            guard options?.allowsStale == true else { throw .wrongRows(of: object, cause, isPartial: true) }
+            warning = "\(subject) was rebuilt from incomplete input: \(loss)"
         }
         if let doubt = followed.served?.doubt {
+            // The rows of the rebuild that has corrected the view are being loaded.
+            if followed.served?.generation != object.current?.id, followed.isBehind, followed.problem == nil {
+                return nil
+            }
+            guard options?.allowsStale == true else { throw .wrongRows(of: object, doubt, isPartial: false) }
             warning = "\(subject) may be wrong until CREATE OR REPLACE rebuilds it: \(doubt)"
         }
         if let error = followed.served?.rowError {
@@ -181,7 +215,7 @@ package final class ViewReaders: ViewProvider {
                 let help =
                     "REFRESH MATERIALIZED VIEW resumes it, CREATE OR REPLACE rebuilds it, and "
                     + "SET allow_stale = true reads its last rows"
-                throw QueryError("not-ready", "\(subject) has failed: \(cause)", help: help)
+                throw QueryError("not-ready", "\(subject) has failed: \(cause)\(object.stateOfRepair)", help: help)
             }
             warning = "\(subject) is stale, because it has failed: \(cause)"
         }
@@ -228,7 +262,25 @@ package final class ViewReaders: ViewProvider {
     }
 }
 
+extension StoredObject {
+    /// The end of a message about wrong rows, if Weir has tried to rebuild the view.
+    fileprivate var stateOfRepair: String {
+        if self.isBeingRepaired { return "; Weir is rebuilding it" }
+        guard self.current?.repairCount ?? 0 > 0, let failure else { return "" }
+        return "; Weir could not rebuild it: \(failure.message)"
+    }
+}
+
 extension QueryError {
+    static func wrongRows(of view: StoredObject, _ cause: String, isPartial: Bool) -> QueryError {
+        let remedy: String = isPartial ? "SET (allow_partial = true) accepts that" : "REBUILD builds it again"
+        return QueryError(
+            "not-ready",
+            "the rows of \(view.title) are not served, because they may be wrong: \(cause)\(view.stateOfRepair)",
+            help: "ALTER MATERIALIZED VIEW … \(remedy), and SET allow_stale = true reads its rows as they are"
+        )
+    }
+
     static func failedRow(of view: StoredObject, _ error: String) -> QueryError {
         QueryError(
             "not-ready",

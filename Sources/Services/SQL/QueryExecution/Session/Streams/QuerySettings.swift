@@ -57,6 +57,7 @@ struct QuerySettings: Hashable, Sendable {
             self.mode = mode
         case "timezone", "table.local-time-zone":
             self.zone = try TimeContext(zones).zone(forSetting: value, isJava: name != "timezone")
+        case DateOrder.setting: self.dateOrder = try DateOrder(style: value, current: self.dateOrder)
         case "allow_skew", "allow_stale":
             guard let flag = TableOptions.flags[text] ?? ["on": true, "off": false][text] else {
                 throw QueryError(

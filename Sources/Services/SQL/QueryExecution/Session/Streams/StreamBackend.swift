@@ -32,9 +32,12 @@ package protocol PlannedStream {
     var readsOnlyViews: Bool { get }
     /// The columns that a view reads from a capture.
     var capturedParts: [CapturedRows] { get }
-    /// Whether rows enter or leave as time passes, and whether any other expression reads the current time.
+    /// Whether rows enter or leave as time passes.
     var followsClock: Bool { get }
-    var readsClock: Bool { get }
+    /// Whether any other expression reads the current time, which it does only once for each row.
+    var freezesClock: Bool { get }
+    /// Whether the rows depend on the time at which they arrive.
+    var readsArrivalTime: Bool { get }
     /// Whether another job would compute other values from the same input.
     var isVolatile: Bool { get }
 
@@ -45,8 +48,11 @@ package protocol PlannedStream {
     var inputs: (any StreamInputs)? { get }
     /// A function whose result changes when the passing of time has made rows enter or leave.
     var alarmCount: @Sendable () -> Int64 { get }
-    /// The warning for a view that filters by the current time, but does not update its rows as that time passes.
+    /// The defect of a stored view that relates its rows to the current time, but does not update them as it passes.
     var clockWarning: String? { get }
+
+    /// Returns a hash of the present rows of the lookup tables, or nil if the stream has a bounded source too.
+    func hashLookups(_ options: QueryOptions) throws(QueryError) -> UInt64?
 
     /// Loads the tables that the stream is joined with, and creates the stream for one process.
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream

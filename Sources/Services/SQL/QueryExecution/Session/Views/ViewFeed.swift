@@ -60,9 +60,6 @@ package struct ViewFeedState: Sendable {
     /// The reason why the stream has been unable to advance for a while, if another input is behind.
     package var delay: String?
 
-    /// The reason why the stream has advanced to versions that disagree, if it has.
-    package var skew: String?
-
     package init() {}
 }
 

@@ -14,3 +14,14 @@ package struct ViewReads {
 
     package init() {}
 }
+
+extension QueryError {
+    /// Returns the error of a `REPEATABLE READ` transaction that cannot keep its version, which drivers retry.
+    package static func unrepeatable(_ cause: String) -> QueryError {
+        QueryError(
+            "concurrent-change",
+            "could not serialize access: \(cause)",
+            help: "repeat the transaction, or read all of its views in its first statement"
+        )
+    }
+}

@@ -106,7 +106,7 @@ package final class ViewSource: StreamSource, CapableSource {
         }
 
         var warning: String? {
-            self.source.obstacle.withLock { $0 } ?? self.polled.skew ?? self.polled.warning ?? self.polled.delay
+            self.source.obstacle.withLock { $0 } ?? self.polled.warning ?? self.polled.delay
         }
 
         func endPosition(of split: Int) -> Int64? { self.polled.number == 0 ? nil : self.position }

@@ -17,12 +17,9 @@ struct InputPaths {
     private(set) var obstacle: StoredObject?
 
     /// Examines the objects that a query names; `database` returns the transaction log of a table, if it has one.
-    ///
-    /// The views in `kept` are read even if they share an ancestor.
     init(
         of keys: [ObjectKey],
         in catalog: CatalogState,
-        keeping kept: Set<ObjectKey> = [],
         database: (StoredObject) -> String?,
         canExpand: (StoredObject) -> Bool
     ) {
@@ -41,7 +38,7 @@ struct InputPaths {
                 ancestors[input] = Set(CatalogState.closure(of: [key], below).compactMap { inputs[$0] })
             }
             // A view that another input reads can stay, because expanding that input leads to it.
-            let views = reached.subtracting(kept).filter(isRead).sorted().filter { key in
+            let views = reached.filter(isRead).sorted().filter { key in
                 let others = ancestors.filter { $0.key != .view(key) }.values
                 return !others.contains { $0.contains(.view(key)) }
                     && others.contains { !$0.isDisjoint(with: ancestors[.view(key)] ?? []) }

@@ -11,10 +11,10 @@ struct ViewExpansion: StatementComponent {
     let request: StatementRequest
     let catalog: CatalogState
 
-    /// Returns the plain views that replace some of the materialized views below a view, except those in `kept`.
-    func views(below view: StoredObject, keeping kept: Set<ObjectKey>) throws(QueryError) -> [StoredObject] {
+    /// Returns the plain views that replace some of the materialized views below a view.
+    func views(below view: StoredObject) throws(QueryError) -> [StoredObject] {
         let zone = view.definition.settings["timezone"]
-        let paths = InputPaths(of: view.definition.dependencies.map(\.key), in: self.catalog, keeping: kept) { table in
+        let paths = InputPaths(of: view.definition.dependencies.map(\.key), in: self.catalog) { table in
             try? self.catalog.reference(of: table).flatMap(self.streamFormats.transactionLog)
         } canExpand: { other in
             other.definition.traits?.isDerived == true && other.current?.options.retainMilliseconds == nil

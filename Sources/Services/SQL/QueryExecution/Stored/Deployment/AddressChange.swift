@@ -70,7 +70,7 @@ struct AddressChange: StatementComponent {
                 because: "a table that it reads has another address"
             )
             guard view.current?.isStreaming == true else {
-                self.notify("\(view.title) keeps its rows until its refresh from the new address has ended")
+                self.notify("\(view.title) cannot be read until its refresh from the new address has ended")
                 continue
             }
             restarted.append(view)
@@ -84,7 +84,7 @@ struct AddressChange: StatementComponent {
             }
             self.notify(
                 "\(view.title) keeps the rows that it has computed from the old address of '\(bounded)'; "
-                    + "to replace them, run ALTER MATERIALIZED VIEW \(view.name) REBUILD"
+                    + "to replace them, run REFRESH MATERIALIZED VIEW \(view.name)"
             )
         }
         for view in restarted where server.dryRun == nil {

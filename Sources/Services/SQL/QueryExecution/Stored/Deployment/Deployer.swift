@@ -31,11 +31,13 @@ struct Deployer: StatementComponent {
         if let dryRun = self.server.dryRun { dryRun.record(deployment, base, state) }
         try change?.finish(in: state)
         var isStarted = false
+        var lastBuilt: ObjectKey?
         for step in deployment.steps {
             guard let view = state[step.key], view.kind == .materializedView else { continue }
             if let pending = view.replacement, view.current == nil || replaces {
                 isStarted = true
                 try self.wait(for: pending, of: view, isDependent: step.key != deployment.steps[0].key)
+                lastBuilt = view.key
             } else if let current = view.current, current.isStreaming, case .alter = step.action,
                 (current.script, current.options.parallelism) != (
                     base[step.key]?.current?.script, base[step.key]?.current?.options.parallelism
@@ -47,6 +49,7 @@ struct Deployer: StatementComponent {
                 }
             }
         }
+        try self.awaitPublication(of: deployment, base.unpublished.union(state.unpublished), loaded: lastBuilt)
         guard repairs, !isStarted, let view = state[deployment.steps[0].key], view.current != nil, view.pending == nil,
             self.server.dryRun?.hasStarted(view.key) != true, let repair = try self.server.views.repair(of: view)
         else { return }
@@ -55,6 +58,26 @@ struct Deployer: StatementComponent {
             guard !repair.isRequired, error.code == "not-ready" else { throw error }
             self.notify("\(error.message); the view keeps its rows")
         }
+    }
+
+    /// Loads the views that have become visible with the deployment, or says why readers do not see it yet.
+    private func awaitPublication(
+        of deployment: Deployment,
+        _ held: Set<ObjectKey>,
+        loaded: ObjectKey?
+    ) throws(QueryError) {
+        guard self.server.dryRun == nil, !held.isEmpty else { return }
+        let latest: CatalogState = try self.server.store.latest()
+        for case let view? in held.subtracting(latest.unpublished).sorted().map({ latest[$0] }) where view.key != loaded
+        {
+            if let current = view.current { try self.wait(for: current, of: view, isDependent: true) }
+        }
+        if case .keep = deployment.steps[0].action { return }
+        let later: Set<ObjectKey> = self.server.laterDefinitions.resolved(self.builder).keys
+        guard let root = latest[deployment.steps[0].key], root.earlier != nil,
+            let awaited = latest.lagging(inGroupOf: root).first(where: { !later.contains($0.key) })
+        else { return }
+        self.notify("readers keep the earlier definition of \(root.title) until \(awaited.title) has its new one")
     }
 
     private func wait(for pending: Generation, of view: StoredObject, isDependent: Bool) throws(QueryError) {
@@ -68,7 +91,7 @@ struct Deployer: StatementComponent {
             var error = error
             if isDependent, error.code == "not-ready" {
                 error.help =
-                    "the new definition is stored, and '\(view.name)' keeps its rows; correct the cause and repeat the statement"
+                    "the new definition is stored, but readers keep the earlier ones; correct the cause and repeat the statement"
             }
             throw error
         }
@@ -137,28 +160,35 @@ struct Deployer: StatementComponent {
 
     // MARK: REFRESH
 
-    /// Rebuilds a stream that joins views with bounded tables, which it reads only once, and ignores any other view.
+    /// Rebuilds a stream if a bounded table, which it reads only once, may have changed, and ignores any other view.
     func readBoundedTables(of view: StoredObject, in state: CatalogState) throws(QueryError) {
         guard let current = view.current, current.isStreaming, current.definition.traits?.isDerived != true,
-            case let script = Array(current.script.utf8), ViewJob(script: script)?.rules.contains(.followsViews) == true
+            !view.isCapture
         else { return }
-        // Planning contacts the sources, which a view with a stream of its own does not need.
-        let (tables, formats) = (
-            PinnedObjects(in: script).catalog.objects.compactMap { try? state.reference(of: $0) }, self.streamFormats
-        )
-        guard tables.allSatisfy({ formats.hasEnd($0) || (try? formats.transactionLog(of: $0)) != nil }),
-            try PlannedView(
-                current.script,
-                secrets: state,
-                now: self.builder.resolver.draft.nowMicroseconds,
-                like: self.request
-            ).isRebuiltByRefresh(formats)
+        // Planning contacts the sources, which a view without such a table does not need.
+        let tables = PinnedObjects(in: Array(current.script.utf8)).catalog.objects.compactMap {
+            try? state.reference(of: $0)
+        }
+        guard current.lookupDigest != nil || tables.isEmpty || tables.contains(where: self.streamFormats.hasEnd) else {
+            return
+        }
+        let now: Int64 = self.builder.resolver.draft.nowMicroseconds
+        let plan = try PlannedView(current.script, secrets: state, now: now, like: self.request)
+        guard let digest = try plan.lookupDigest(self.streamFormats, self.options),
+            digest.isEmpty || digest != current.lookupDigest
         else { return }
-        try self.deploy(repairs: false, replaces: true, rebuilding: "it reads bounded tables") {
-            base throws(QueryError) in
-            guard var object = base[view.key] else { throw CatalogState.outdated }
-            object.definition = object.replacement?.definition ?? object.definition
-            return (view.key, try self.builder.rebind(object, in: base, seeing: object.definition.dependencies))
+        do throws(QueryError) {
+            try self.deploy(repairs: false, replaces: true, rebuilding: "it reads bounded tables") {
+                base throws(QueryError) in
+                guard var object = base[view.key] else { throw CatalogState.outdated }
+                object.definition = object.replacement?.definition ?? object.definition
+                return (view.key, try self.builder.rebind(object, in: base, seeing: object.definition.dependencies))
+            }
+        } catch {
+            var error: QueryError = error
+            let names: String = plan.boundedTables(self.streamFormats).map { "'\($0)'" }.joined(separator: " and ")
+            if error.code == "not-ready" { error.message = "cannot apply the changes of \(names): \(error.message)" }
+            throw error
         }
     }
 
@@ -221,6 +251,7 @@ extension DefinitionBuilder {
         let observer: any RunObserver = warns ? self.session.observer : SilentObserver()
         let session = QuerySession(options: self.options, connectors: self.session.connectors, observer: observer)
         (session.server, session.settings.mode) = (self.server, .auto)
+        session.settings.dateOrder = object.definition.dateOrder
         session.catalog.dialect = try Dialect(named: object.definition.settings[Dialect.setting] ?? "weir")
         if let zone = object.definition.settings["timezone"] {
             try session.settings.set("timezone", to: zone, zones: session.zones)

@@ -179,12 +179,6 @@ struct DeploymentPlanner: StatementComponent {
             guard try self.supportsDeferral() else {
                 throw QueryError("type-mismatch", "its columns would change, and some nodes run an older version")
             }
-            if let input = self.inputReshapedAtOnce(below: old) {
-                self.warnings.append(
-                    "\(old.title) may be unreadable until the views below it have been rebuilt, "
-                        + "because the columns of '\(input.name)' change at once"
-                )
-            }
             return .init(old.key, .defineLater(DeferredDefinition(new, awaiting: awaited)), because: reason)
         }
         new.dependencies = new.dependencies.map { used in
@@ -192,13 +186,6 @@ struct DeploymentPlanner: StatementComponent {
             return .init(used.key, columnCount: max(used.columnCount, earlier))
         }
         return .init(old.key, .define(new), because: reason)
-    }
-
-    private func inputReshapedAtOnce(below plain: StoredObject) -> ObjectKey? {
-        let inputs: [ObjectKey] = self.base.expansion(of: [plain.key]).filter(self.reshaped.contains)
-        return self.deployment.steps.first { step in
-            if case .define = step.action { inputs.contains(step.key) } else { false }
-        }?.key
     }
 
     private func generations(awaitedBy plain: Definition) -> [String] {
@@ -317,15 +304,24 @@ struct DeploymentPlanner: StatementComponent {
     }
 
     private func awaited(by generation: Generation) -> [String] {
-        self.inputs(of: generation).compactMap { self.rebuilt[$0.key] ?? self.future[$0.key]?.replacement?.id }
+        self.views(below: generation).compactMap { self.rebuilt[$0] ?? self.future[$0]?.replacement?.id }
+    }
+
+    /// Returns the inputs of a generation and all views below them, because an unchanged view passes a rebuild on.
+    private func views(below generation: Generation) -> [ObjectKey] {
+        CatalogState.closure(of: self.inputs(of: generation).map(\.key)) { self.future[$0]?.requirements ?? [] }
+            .filter { self.future[$0]?.kind == .materializedView }.sorted()
     }
 
     /// Returns a reason to rebuild a generation that cannot follow the replacement of a view that it reads.
     private func rebuiltInput(of generation: Generation?) -> String? {
         guard let generation else { return nil }
-        let input = self.inputs(of: generation).first {
-            self.rebuilt[$0.key] != nil && (!generation.isStreaming || $0.definition.traits?.onlyAppends == true)
-        }
+        let input: StoredObject? =
+            generation.isStreaming
+            ? self.inputs(of: generation).first {
+                self.rebuilt[$0.key] != nil && $0.definition.traits?.onlyAppends == true
+            }
+            : self.views(below: generation).first { self.rebuilt[$0] != nil }.flatMap { self.future[$0] }
         return input.map { "\($0.title) is rebuilt" }
     }
 

@@ -172,7 +172,8 @@ private struct NoViews: ViewProvider {
         warn: (String) -> Void
     ) -> [any Table] { read.map(\.table) }
 
-    func isInvalidated(_ table: any Table, by view: StoredObject) -> Bool { false }
+    func version(of table: any Table) -> SourceVersion? { nil }
+    func awaitNewerRows(of views: [StoredObject], cancellation: QueryCancellation) {}
     func systemTable(_ name: String, in catalog: CatalogState) -> (any Table)? { nil }
     func input(of view: StoredObject) -> ViewInput? { nil }
     func fault(of view: StoredObject) -> JobFault? { nil }

@@ -17,7 +17,6 @@ struct PlannedView {
     /// The plan, or nil if the view is a batch view.
     let stream: (any PlannedStream)?
     let meaning: ViewMeaning
-    private let followsViews: Bool
 
     /// The time for which the sources may be asked what they still retain.
     private static let listingTimeout = Duration.seconds(10)
@@ -44,15 +43,21 @@ struct PlannedView {
             throw QueryError("unsupported", message, help: run.progress.findings.warning?.help ?? "")
         }
         (self.draft, self.stream) = (draft, run.progress.plannedStream)
-        self.followsViews = text.view?.rules.contains(.followsViews) == true
         self.meaning = try ViewMeaning(draft, stream: self.stream, script: bytes, run.streamFormats)
     }
 
-    /// Returns whether the plan joins views with bounded tables, and has no stream whose history a rebuild could lose.
-    func isRebuiltByRefresh(_ formats: StreamFormats) -> Bool {
-        let streams = self.draft.inputs.map(\.reference).filter { !formats.hasEnd($0) }
-        return self.followsViews && streams.count < self.draft.inputs.count
-            && streams.allSatisfy { (try? formats.transactionLog(of: $0)) != nil }
+    /// Returns the names of the tables that a stream reads only once.
+    func boundedTables(_ formats: StreamFormats, where isWanted: (any Table) -> Bool = { _ in true }) -> [String] {
+        let inputs = self.draft.inputs.filter {
+            self.stream != nil && formats.hasEnd($0.reference) && isWanted($0.table)
+        }
+        return Set(inputs.map { $0.reference.tableName ?? $0.table.summary }).sorted()
+    }
+
+    /// Reads those tables, and returns the value of ``Generation/lookupDigest`` for their present rows.
+    func lookupDigest(_ formats: StreamFormats, _ options: QueryOptions) throws(QueryError) -> String? {
+        guard !self.boundedTables(formats).isEmpty else { return nil }
+        return try self.stream?.hashLookups(options).map { String($0, radix: 16) } ?? ""
     }
 
     /// The files and topics that the plan reads, by the names of their sources.

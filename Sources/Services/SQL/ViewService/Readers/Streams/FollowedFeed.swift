@@ -45,7 +45,7 @@ final class FollowedFeed: ViewFeed {
         var state: ViewFeedState = self.followed.state(of: self, after: checkpoint)
         self.shared.withLock { shared in
             (state.isDropped, state.rowError) = (shared.state.isDropped, shared.state.rowError)
-            state.warning = shared.state.warning ?? shared.state.rowError ?? shared.obstacle
+            state.warning = shared.state.warning ?? shared.state.rowError ?? shared.obstacle ?? state.warning
         }
         return state
     }
@@ -65,16 +65,21 @@ final class FollowedFeed: ViewFeed {
     /// Passes on the newest checkpoint, which may be the same as before.
     func publish(_ view: FollowedView, contactAt: Duration) {
         let isLoaded: Bool = view.loadedRound >= self.firstRound && view.problem == nil
+        // A capture is replaced instead, and its readers have its warning.
+        let isDoubted: Bool = !self.view.isCapture && view.object?.current?.options.allowsStale != true
+        let defect: String? = view.served?.rowError ?? (isDoubted ? view.served?.doubt : nil)
         let (mayRead, wakes) = self.shared.withLock { [now] shared in
             shared.hasVersion = shared.hasVersion || isLoaded
             shared.state.isDropped = view.object == nil
-            shared.state.rowError = (shared.hasVersion ? view.served?.rowError : nil).map {
+            shared.state.rowError = (shared.hasVersion ? defect : nil).map {
                 "the materialized view '\(self.view.name)' has failed: \($0)"
             }
             return (shared.hasVersion, shared.state.isDropped || now < shared.awakeUntil)
         }
         defer { if wakes { self.wakeReader() } }
-        guard mayRead, let served = view.served, served.rowError == nil, let versions = self.select(served.versions)
+        // The stream may already have read the successor of a replaced generation, before that was published.
+        guard mayRead, let served = view.served, defect == nil, served.generation == view.object?.current?.id,
+            let versions = self.select(served.versions)
         else { return }
         var version: SourceVersion = served.version
         if self.view.isCapture { version.origins[self.view.oid]?.read = Set(versions.map(\.number)) }

@@ -30,6 +30,9 @@ final class FollowedInputs: StreamInputs {
         var recent: [Int64: SourceVersion] = [:]
         var hurriedAt = Int64.min
 
+        /// The inputs whose unpublished generations the stream reads, and the version of the catalog that has decided so.
+        var choice: (version: UInt64, unpublished: Set<Int>)?
+
         func state(of index: Int) -> ViewFeedState {
             var state = ViewFeedState()
             let rows: Rows? = self.core.current[index]?.content
@@ -50,6 +53,22 @@ final class FollowedInputs: StreamInputs {
 
     private let stream = Mutex<Stream?>(nil)
     private var now: Int64 { SystemMonotonicClock().milliseconds }
+
+    private let job: String
+
+    init(forJob name: String) { self.job = name }
+
+    /// Returns whether the stream reads the unpublished generation of a view, or nil if that is not known yet.
+    func readsUnpublished(_ view: StoredObject, in catalog: CatalogState) -> Bool? {
+        self.change { stream in
+            if stream.choice.map({ $0.version < catalog.version }) ?? true {
+                let choice = InputChoice(forJob: self.job, reading: stream.feeds.map(\.view.key), in: catalog)
+                (stream.choice, stream.core.sides) = ((catalog.version, choice.unpublished), choice.sides)
+            }
+            // Another feed may have seen a newer catalog, which this one sees in its next round.
+            return stream.choice?.version == catalog.version ? stream.choice?.unpublished.contains(view.oid) : nil
+        } ?? nil
+    }
 
     func begin(_ feeds: [any ViewFeed], tables: [CapturedRows], freshness: Int64?, allowsSkew: Bool) {
         var distinct: [FollowedFeed] = []
@@ -106,14 +125,10 @@ final class FollowedInputs: StreamInputs {
         self.change(feed) { stream, index in
             if let barrier = stream.barrier, checkpoint < barrier.checkpoint { return barrier.states[index] }
             var state: ViewFeedState = stream.state(of: index)
-            if stream.core.isSkewed {
-                state.skew =
-                    "its inputs share several busy sources and have had no common version for a while, so it may show "
-                    + "a change in only one of them"
-            } else if let since = stream.core.blockedSince, self.now - since >= stream.delayLimit,
-                !stream.core.areInputsCrossing(now: self.now),
-                let lagging = stream.core.lagging.first, stream.core.newest(of: lagging) != nil
-            {
+            guard let since = stream.core.blockedSince, self.now - since >= stream.delayLimit else { return state }
+            if stream.core.isWaitingForDeployment {
+                state.warning = "it is waiting until all of its inputs have their new definitions"
+            } else if let lagging = stream.core.lagging.first, stream.core.newest(of: lagging) != nil {
                 state.delay =
                     "it is waiting for \(stream.feeds[lagging].title), which is behind another input with the same "
                     + "origin; allow_skew = true reads each input as it is"
@@ -155,7 +170,8 @@ final class FollowedInputs: StreamInputs {
             pause = min(pause, Self.hurryMilliseconds.delay)
             guard now - since >= Self.hurryMilliseconds.delay,
                 now - Self.hurryMilliseconds.interval >= stream.hurriedAt,
-                case let behind = stream.core.lagging, behind.contains(where: { stream.core.newest(of: $0) != nil })
+                stream.core.isWaitingForDeployment
+                    || stream.core.lagging.contains(where: { stream.core.newest(of: $0) != nil })
             else { return }
             (stream.hurriedAt, lagging) = (now, stream.feeds)
         }

@@ -9,12 +9,14 @@ package import QueryExecution
 /// Isolation: any thread that may block.
 package final class StreamFeeds: Sendable {
     private let readers: ViewReaders
-    private let inputs = FollowedInputs()
+    private let inputs: FollowedInputs
 
     /// The feeds by the OIDs that the stream's script has.
     private let feeds = Mutex<[Int: FollowedFeed]>([:])
 
-    package init(_ readers: ViewReaders) { self.readers = readers }
+    package init(_ readers: ViewReaders, forJob name: String) {
+        (self.readers, self.inputs) = (readers, FollowedInputs(forJob: name))
+    }
 
     /// Follows a view until ``close()`` is called.
     package func feed(of pinned: StoredObject) throws(QueryError) -> any ViewFeed {

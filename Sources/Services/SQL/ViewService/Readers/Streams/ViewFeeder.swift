@@ -57,13 +57,25 @@ final class ViewFeeder: Sendable {
         let follower: ViewFollower = self.readers.follower
         var (checkedAt, warnedAt, warning) = (Duration.zero, Duration.zero, String?.none)
         var job: UInt64?
+        var unpublished: [ObjectIdentifier: (feed: FollowedFeed, firstRound: UInt64)] = [:]
+        defer { self.follow([], in: &unpublished) }
         while let feeds = self.feeds.withLock({ $0 }) {
             var pause: Int64 = Self.pauseMilliseconds
-            let (followed, round, contactAt) = follower.state.withLock {
-                ($0.views[self.view.oid], $0.finishedRound, $0.contactAt)
+            let (followed, newest, catalog, round, contactAt) = follower.state.withLock {
+                ($0.views[self.view.oid], $0.views[-self.view.oid], $0.catalog, $0.finishedRound, $0.contactAt)
             }
-            for feed in feeds {
-                if let followed, feed.firstRound <= round { feed.publish(followed, contactAt: contactAt) }
+            let choices: [Bool?] = feeds.map { feed in
+                catalog.flatMap { feed.followed.readsUnpublished(self.view, in: $0) }
+            }
+            self.follow(
+                zip(feeds, choices).filter { $1 ?? (unpublished[ObjectIdentifier($0)] != nil) }.map(\.0),
+                in: &unpublished
+            )
+            for (feed, choice) in zip(feeds, choices) {
+                let firstRound: UInt64 = unpublished[ObjectIdentifier(feed)]?.firstRound ?? feed.firstRound
+                if let choice, let source = choice ? newest : followed, firstRound <= round {
+                    feed.publish(source, contactAt: contactAt)
+                }
                 let (next, lagging) = feed.followed.advance()
                 pause = min(pause, next)
                 self.readers.hurryJobs(of: lagging.map(\.view))
@@ -75,9 +87,28 @@ final class ViewFeeder: Sendable {
                 let found: String? = self.findWarning()
                 if found != nil { warnedAt = follower.clock.now }
                 if found != nil || follower.clock.now - warnedAt >= Self.warningDelay { warning = found }
-                for feed in feeds { feed.publish(warning: warning) }
+                for feed in feeds { feed.publish(warning: unpublished[ObjectIdentifier(feed)] == nil ? warning : nil) }
             }
             self.wakeup.wait(milliseconds: pause)
+        }
+    }
+
+    /// Follows the view's unpublished generation for exactly the given feeds.
+    private func follow(
+        _ wanted: [FollowedFeed],
+        in known: inout [ObjectIdentifier: (feed: FollowedFeed, firstRound: UInt64)]
+    ) {
+        let follower: ViewFollower = self.readers.follower
+        for feed in wanted where known[ObjectIdentifier(feed)] == nil {
+            let round: UInt64 = follower.state.withLock {
+                $0.stream(self.view.unpublished, tables: [], at: follower.clock.now)
+            }
+            known[ObjectIdentifier(feed)] = (feed, round)
+            _ = follower.requestRound()
+        }
+        for (id, entry) in known where !wanted.contains(where: { $0 === entry.feed }) {
+            known[id] = nil
+            follower.state.withLock { $0.endStream(of: self.view.unpublished.oid, tables: []) }
         }
     }
 
