@@ -119,6 +119,15 @@ class Rotations(InDirectory):
         self.assertEqual(self.resume(stream()), [])
         self.assertNotIn("warning", self.stderr)
 
+    def test_a_truncation_of_unread_bytes_stops_the_stream_until_the_loss_is_accepted(self):
+        self.append(text(0, 300) + b"unfinished")
+        self.resume(stream())
+        os.truncate(self.log, len(text(0, 300)) + 2)
+
+        self.resume(stream(), code=1)
+        self.assertIn("8 unread bytes were lost", self.stderr)
+        self.resume(stream('"logs/app.log" :follow true :allow-partial true'))
+
     def test_worker_processes_follow_copytruncate_through_a_symbolic_link(self):
         self.append(text(0, 10))
         (self.directory / "service.log").symlink_to("logs/app.log")

@@ -195,13 +195,14 @@ class ParquetInFolder(Folder, unittest.TestCase):
 
         self.assertEqual(self.ids(), [0] * 2000 + [1] * 2000)
 
-    def test_a_copy_of_a_removed_file_gets_a_warning(self):
+    def test_a_copy_of_a_removed_file_stops_the_stream(self):
         first = self.put("a.parquet", numbers(0, 2))
         self.resume(self.sql())
         self.put("b.parquet", first.read_bytes())
         first.unlink()
 
-        self.assertIn("b.parquet' may be a copy of the removed", self.resume(self.sql()))
+        self.assertIn("b.parquet' may be a copy of the removed", self.resume(self.sql(), code=1))
+        self.assertEqual(self.ids(), [0, 1])
 
     def test_a_structure_without_a_declared_member_is_refused(self):
         self.put("a.parquet", parquet("SELECT 1 AS id, [{'p': 3, 'q': 4}] AS s"))

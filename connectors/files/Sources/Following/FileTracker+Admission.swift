@@ -272,7 +272,7 @@ extension FileTracker {
     ) {
         let file = candidate.file
         let name = RotatedName(PathParts(file.path).name)
-        self.warnIfAmbiguous(file, name, sample, home: home)
+        self.reportIfAmbiguous(file, name, sample, home: home)
         let location = candidate.isMatched ? home : file.path
         var record = FileRecord(file, sample, path: path, home: home, location: location)
         record.serial = UInt32(truncatingIfNeeded: scan.wallTime / 1_000 &+ Int64(self.files.count))
@@ -290,9 +290,13 @@ extension FileTracker {
         self.watch(home: home, path: path, scan)
     }
 
-    /// Warns if a rotated file is too short to be compared with the fingerprint of a missing file.
-    private mutating func warnIfAmbiguous(_ file: DiskFile, _ name: RotatedName, _ sample: ContentSample, home: String)
-    {
+    /// Reports a rotated file that is too short to be compared with the fingerprint of a missing file.
+    private mutating func reportIfAmbiguous(
+        _ file: DiskFile,
+        _ name: RotatedName,
+        _ sample: ContentSample,
+        home: String
+    ) {
         let parts = PathParts(file.path)
         let homes = [home] + name.origins.flatMap { [parts.directory + $0.name, parts.parent + $0.name] }
         let missing = homes.flatMap { self.generations[$0] ?? [] }.first { index in
@@ -302,7 +306,7 @@ extension FileTracker {
         }
         guard let missing else { return }
         let text = "cannot determine whether '\(file.path)' is a partial copy of '\(self.files[missing].record.path)'"
-        self.effects.append(.warn(text + "; it is read in full, so its lines may be repeated"))
+        self.effects.append(.damage(text + ", so its lines may be repeated"))
     }
 
     // MARK: Rotated files

@@ -118,7 +118,7 @@ extension FileTracker {
             if match == .full, !isRelated, acceptsShorter, candidate.isMatched, scan.createsSplits {
                 let text =
                     "'\(file.path)' may be a copy of the removed '\(record.location)', so its rows may be repeated"
-                self.effects.append(.warn(text))
+                self.effects.append(.damage(text))
             }
             guard match == .full, isRelated else { return false }
         }

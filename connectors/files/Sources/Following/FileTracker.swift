@@ -49,6 +49,8 @@ struct FileTracker: Sendable {
         /// Keeps these files open and closes all others.
         case hold([DiskFile])
         case warn(String)
+        /// Reports records that are lost or may be repeated, which is an error unless the source accepts it.
+        case damage(String)
         /// Reports a path that has new content, although its old content was not rotated.
         case replaced(String)
         /// Reports a path whose existing content may have changed, and is not read again.
@@ -377,7 +379,7 @@ struct FileTracker: Sendable {
         }
         if sample.kind == .plain, !new.isFinal, new.readableLength < new.record.length {
             let lost = new.record.length - new.readableLength
-            self.effects.append(.warn("'\(file.path)' was truncated, and \(lost) unread bytes were lost"))
+            self.effects.append(.damage("'\(file.path)' was truncated, and \(lost) unread bytes were lost"))
             new.record.length = new.readableLength
         }
         if new.record.head != old.record.head {

@@ -309,7 +309,8 @@ final class FollowedFiles: Sendable {
             switch effect {
             // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
-            case .warn(let text): warnings.append(text)
+            case .damage(let text) where !self.allowsPartial: failure = failure ?? .unaccepted(text)
+            case .warn(let text), .damage(let text): warnings.append(text)
             case .replaced(let path):
                 edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
             case .edited(let path) where isTyped:

@@ -83,7 +83,7 @@ struct FollowedSplit {
 
     /// Records that the given version of the file was read to the end.
     ///
-    /// Returns a warning if that version is missing bytes that the file previously contained.
+    /// Returns the loss if that version is missing bytes that the file previously contained.
     mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
         self.drainedVersion = file.version
         self.noteVersions()
@@ -151,5 +151,13 @@ struct FollowedSplit {
         bookmark.isDrained = isCurrent && self.completeStamp == file.record.stamp
         bookmark.isRetired = isCurrent && self.isRetired
         return bookmark.name
+    }
+}
+
+extension ConnectorError {
+    /// Returns the error for records that are lost or repeated, which only the user can accept.
+    static func unaccepted(_ damage: String) -> ConnectorError {
+        let advice: String = "restore the file, or set :allow-partial true (allow_partial in SQL) to accept that"
+        return ConnectorError(.user, retry: .never, "\(damage); \(advice)")
     }
 }

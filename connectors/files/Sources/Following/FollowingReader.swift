@@ -171,11 +171,7 @@ final class FollowingReader: FileStreamReader {
             self.splits[index].update(file)
             guard index != self.current?.index else { continue }
             if file.state == .gone {
-                if !self.files.allowsPartial, let loss = self.splits[index].knownLoss {
-                    let advice =
-                        "restore the file, or set :allow-partial true (allow_partial in SQL) to accept the loss"
-                    throw ConnectorError(.user, retry: .never, "\(loss); \(advice)")
-                }
+                if !self.files.allowsPartial, let loss = self.splits[index].knownLoss { throw .unaccepted(loss) }
                 if let warning = self.splits[index].retireIfGone() { self.warnings.append(warning) }
                 self.unterminated[index] = nil
                 if self.obstacle?.index == index { self.obstacle = nil }
@@ -192,14 +188,14 @@ final class FollowingReader: FileStreamReader {
 
     private func open(_ index: Int) throws(ConnectorError) {
         guard !self.splits[index].isPaused, let file = self.splits[index].file, let found = file.file else { return }
-        guard !self.splits[index].isComplete else { return self.drain(index, file, hasRest: false) }
+        guard !self.splits[index].isComplete else { return try self.drain(index, file, hasRest: false) }
         if let typed = self.files.typed { return try self.open(index, file, at: found, as: typed) }
         var cursor = self.splits[index].progress.cursor
         let start = file.record.head.offset
         if cursor.offset < start {
             if cursor.offset > 0, cursor.skip == .nothing, self.splits[index].progress.position > 0 {
                 let range = "bytes \(cursor.offset) to \(start) of '\(file.record.location)'"
-                self.warnings.append("\(range) were replaced by zeros before they were read")
+                try self.report(loss: "\(range) were replaced by zeros before they were read")
             }
             cursor = ReadCursor(offset: start)
         }
@@ -217,7 +213,8 @@ final class FollowingReader: FileStreamReader {
             let preceding = try content.read(count: min(Int(cursor.offset - content.position), ByteDigest.anchorLimit))
             // A compressed copy may end before the cursor.
             guard content.position == cursor.offset else {
-                return content.kind == .plain ? () : self.drain(index, file, hasRest: false)
+                if content.kind != .plain { try self.drain(index, file, hasRest: false) }
+                return
             }
             if self.splits[index].progress.position > start { try self.continueLine(&cursor, preceding, content, file) }
             self.cutter.begin(at: cursor, preceding: preceding, header: header)
@@ -280,7 +277,7 @@ final class FollowingReader: FileStreamReader {
             self.splits[open.index].progress.position = block[block.count - 1].position + 1
             self.splits[open.index].activeScan = self.snapshot.number
         }
-        if rows.isAtEnd { self.drain(open.index, open.file, hasRest: false) }
+        if rows.isAtEnd { try self.drain(open.index, open.file, hasRest: false) }
     }
 
     /// Returns the first record of a CSV file with its newline, without the empty lines before it.
@@ -330,7 +327,7 @@ final class FollowingReader: FileStreamReader {
             self.cutter.add(count)
             try self.cutter.checkIsLineDelimited(path)
             guard !self.cut(open, into: block, isAtEnd: count == 0), count == 0, !self.cutter.isFull else { return }
-            self.drain(open.index, open.file, hasRest: self.cutter.hasRest)
+            try self.drain(open.index, open.file, hasRest: self.cutter.hasRest)
         } catch {
             try self.suspend(open.index, open.file, after: error)
         }
@@ -368,8 +365,13 @@ final class FollowingReader: FileStreamReader {
         return true
     }
 
-    private func drain(_ index: Int, _ file: TrackedFile, hasRest: Bool) {
-        if let warning = self.splits[index].drain(file, hasRest: hasRest) { self.warnings.append(warning) }
+    private func report(loss: String) throws(ConnectorError) {
+        guard self.files.allowsPartial else { throw .unaccepted(loss) }
+        self.warnings.append(loss)
+    }
+
+    private func drain(_ index: Int, _ file: TrackedFile, hasRest: Bool) throws(ConnectorError) {
+        if let loss = self.splits[index].drain(file, hasRest: hasRest) { try self.report(loss: loss) }
         self.unterminated[index] = hasRest ? (file.record.location, self.files.clock.now()) : nil
         if self.obstacle?.index == index { self.obstacle = nil }
         self.files.send(.drained(name: file.name, file.version, anchor: self.splits[index].progress.anchor))
@@ -384,7 +386,7 @@ final class FollowingReader: FileStreamReader {
     /// rethrown.
     private func suspend(_ index: Int, _ file: TrackedFile, after error: ConnectorError) throws(ConnectorError) {
         guard error.isTruncation else { throw error }
-        self.drain(index, file, hasRest: true)
+        try self.drain(index, file, hasRest: true)
         self.unterminated[index] = nil
         self.obstacle = (index, error.message)
     }
