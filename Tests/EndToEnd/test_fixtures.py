@@ -67,8 +67,8 @@ class Fixtures(WithFixtures):
 
     def test_the_fixture_of_a_sink_captures_its_rows(self):
         text = f"CREATE TABLE t (n INT) WITH ({TOPIC}); CREATE TABLE o (n INT PRIMARY KEY) WITH ({{}}); INSERT INTO o FROM t; FROM o"
-        self.with_fixture(text.format("path = 'real.csv'"), "t.csv", "n\n4\n")
-        self.assertIn("add --fixture o=PATH", self.errors)
+        self.with_fixture(text.format("path = 'real.csv'"), "t.csv", "n\n4\n", code=2)
+        self.assertIn("redirect them with --fixture o=PATH", self.errors)
 
         for number, options in enumerate((TOPIC, "path = 'real.csv'")):
             self.assertEqual(self.with_fixture(text.format(options), "t.csv", "n\n5\n", "--fixture", f"o=out{number}.jsonl"), [[5]])
@@ -193,11 +193,11 @@ class NullTimes(WithFixtures):
 
 
 class FlinkTables(WithCommands):
-    def test_a_raw_number_warns_and_the_advised_format_has_the_bytes_of_java(self):
+    def test_a_raw_number_is_refused_and_the_advised_format_has_the_bytes_of_java(self):
         for name, layout, value in ("BIGINT", ">q", -7), ("INT", ">i", -7), ("DOUBLE", ">d", 1.5), ("BOOLEAN", "?", True):
             table = f"""CREATE TABLE t (k {name}, v INT)
               WITH ({self.topic(name)}, 'key.format' = 'raw', 'key.fields' = 'k', 'value.fields-include' = 'EXCEPT_KEY');"""
-            self.sql(table)
+            self.sql(table, code=2)
             self.assertIn("set 'key.format' = 'big-endian'", self.errors)
 
             rows = self.sql(table.replace("'raw'", "'big-endian'") + f"INSERT INTO t VALUES ({value}, 1); FROM t", "--mode", "batch")

@@ -98,7 +98,7 @@ class IcebergChanges(lake.WithCatalog):
     def test_narrow_declarations_append_to_a_table_with_wide_columns(self):
         self.rows(table("id BIGINT, rating DOUBLE, u TEXT") + "INSERT INTO t SELECT 1, 4.1, 'a'")
 
-        self.rows(table("id BIGINT, rating REAL, u UUID") + "INSERT INTO t SELECT 2, 4.1, 'b'")
+        self.rows(table("id BIGINT, rating REAL, u UUID") + f"INSERT INTO t SELECT 2, 4.1, '{'b' * 32}'")
 
         self.assertEqual(self.ids("rating = 4.1"), [1, 2])
 

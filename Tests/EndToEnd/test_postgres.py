@@ -164,7 +164,7 @@ class Tables(Base):
     def test_pushed_filters_select_the_rows_that_weir_selects(self):
         create_types([name for name in TYPES if name != "numeric(50,2)"])
         pg.sql("""ALTER TABLE s ADD word text COLLATE "en-x-icu"; UPDATE s SET word = (ARRAY['a', 'B', 'it''s\\'])[id]""")
-        filters = ["word < 'a'", "word >= 'B'", "word = 'it''s\\'", "mood < 'i'", "mood = 'other'", "uuid = 'x'", "inet = '10.0.0.1'",
+        filters = ["word < 'a'", "word >= 'B'", "word = 'it''s\\'", "mood < 'happy'", "mood = 'other'", "uuid = 'x'", "inet::TEXT = '10.0.0.1'",
                    f"uuid = '{TYPES['uuid'][0]}'", '"real" = 0.1', "float8 > 1", "int2 < 100000", "oid > -1", "\"char(5)\" = 'ab'",
                    "price >= 1.5", "\"date\" > '2000-01-01'", "\"timestamp\" <= '2024-02-29'", "id IN (1, 3)", "bool = true"]
         counts = " UNION ALL ".join(f"SELECT {n}, count(*) FROM @ WHERE {text}" for n, text in enumerate(filters)) + " ORDER BY 1"
@@ -240,8 +240,8 @@ class Sinks(Base):
             CREATE TABLE keys (a int, b uuid, PRIMARY KEY (b, a)); CREATE TABLE log (n serial PRIMARY KEY, v text);
             CREATE VIEW recent AS SELECT v FROM log""")
         uuid = TYPES["uuid"][0]
-        self.run_job(table("t", "", "table_name = '" + name.replace("'",
-                     "''") + "'") + table("keys") + table("log") + table("recent") + f"""
+        unusual = table("t", '"k\t" INT PRIMARY KEY, "select" TEXT', "table_name = '" + name.replace("'", "''") + "'")
+        self.run_job(unusual + table("keys", "", "key = ['b', 'a']") + table("log") + table("recent") + f"""
             INSERT INTO t VALUES (1, 'a'), (2, 'b'), (1, 'c'); INSERT INTO keys VALUES (1, '{uuid}'), (1, '{uuid.upper()}');
             INSERT INTO log (v) VALUES ('\\.'); INSERT INTO recent VALUES ('\\.')""")
         self.assertEqual([rows(name), rows("keys"), rows("log")], [["1|c|2", "2|b|2"], [f"1|{uuid}"], ["1|\\.", "2|\\."]])
@@ -282,7 +282,7 @@ class Sinks(Base):
         self.add({"k": 3, "v": "\0"})
         insert = "INSERT INTO t FROM 'in.jsonl'"
         self.assertIn("zero byte", self.failure(table("t") + insert))
-        self.run_job(table("t", "", "dead_letter_table = 'rejected'") + insert)
+        self.run_job(table("t", "", "dead_letter_table = 'rejected', key = 'k'") + insert)
         self.assertEqual(rows("t"), ["1|ok", "2|ok"])
         self.assertEqual(len(rows("rejected")), 2)
 

@@ -144,17 +144,19 @@ class PostgresEffects(Base):
     def test_an_upsert_keeps_an_identity_and_refuses_to_change_it(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY, v int); INSERT INTO t (k) VALUES (1)")
 
-        self.run_job(table("t") + "INSERT INTO t VALUES (1, 1, 5), (2, 7, 6)")
+        keyed = table("t", "", "key = 'k'")
 
-        self.assertIn("GENERATED ALWAYS", self.failure(table("t") + "INSERT INTO t VALUES (1, 9, 0)"))
+        self.run_job(keyed + "INSERT INTO t VALUES (1, 1, 5), (2, 7, 6)")
+
+        self.assertIn("GENERATED ALWAYS", self.failure(keyed + "INSERT INTO t VALUES (1, 9, 0)"))
         self.assertEqual(rows("t"), ["1|1|5", "2|7|6"])
 
-    def test_computing_with_the_text_of_another_type_causes_a_warning(self):
+    def test_computing_with_the_text_of_another_type_is_refused(self):
         pg.sql("""CREATE EXTENSION citext; CREATE COLLATION folded (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
             CREATE TABLE s (e citext, r int4range, c text COLLATE folded); INSERT INTO s VALUES ('A', '[1,2)', 'A'), ('a', NULL, 'a')""")
-        for query in ("SELECT count(DISTINCT e) FROM s", "SELECT lower(r) FROM s", "FROM s WHERE c = 'a'", "FROM s UNION FROM s",
-                      "WITH w AS (FROM s) SELECT 1 FROM w a JOIN w b USING (e)", "FROM s ORDER BY r"):
-            self.assertIn("has its own rules", self.run_job(table("s") + query), query)
+        for query in ("SELECT lower(r) FROM s", "FROM s WHERE c = 'a'", "FROM s UNION FROM s",
+                      "WITH w AS (FROM s) SELECT 1 FROM w a JOIN w b USING (c)", "FROM s ORDER BY r"):
+            self.assertIn("has its own rules", self.failure(table("s") + query), query)
         folded = table("s") + "SELECT count(DISTINCT lower(e || '')) FROM s"
         self.assertNotIn("warning", self.run_job(folded + "; FROM s WHERE r IS NOT NULL"))
         self.assertEqual(self.query(folded), ["1"])
@@ -184,7 +186,8 @@ class PostgresPublications(capture.WithDatabase):
         self.begin()
         self.until(lambda: "max_slot_wal_keep_size" in self.job.log, "the job has examined its slot and its publication")
         self.sql(f"ALTER PUBLICATION {self.leftovers()[1]} SET (publish_generated_columns = none)")
-        self.until(lambda: "was altered" in self.job.log, "the job records the old form")
+        self.sql("UPDATE t SET v = v + 1")
+        self.agrees()
         self.stop()
         self.sql(f"INSERT INTO t VALUES (3, 3); {self.GENERATED} STORED")
 

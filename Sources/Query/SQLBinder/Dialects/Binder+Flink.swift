@@ -127,7 +127,7 @@ extension Binder {
         for column in syntax.columns where column.metadata == nil && (column.type.isNumeric || column.type == .boolean)
         {
             let isKey = column.name.text.lowercased() == key
-            let format = isKey ? option("key.format", "key_format") : option("value.format") ?? reference.format
+            let format = isKey ? option("key.format") : option("value.format") ?? reference.format
             guard format == "raw" else { continue }
             let fact = "the format 'raw' has the column '\(column.name.text)' of '\(table.name)' as text"
             self.report((fact, "set '\(isKey ? "key" : "value").format' = 'big-endian'"), at: nil)

@@ -39,7 +39,10 @@ extension TypeModifier {
 
 extension TableDefinition {
     /// Whether an insert depends on parts of the declaration that the fields do not express.
-    package var enforcesModifiers: Bool { self.dialect == .postgres && !self.modifiers.isEmpty }
+    var enforcesModifiers: Bool { self.dialect == .postgres && !self.modifiers.isEmpty }
+
+    /// Whether a worker needs the declaration to bind a query as its manager has.
+    package var hasBindingModifiers: Bool { self.enforcesModifiers || self.modifiers.values.contains(.uuid) }
 
     /// The mark of each field's enforced modifier, which is all that a table from `CREATE TABLE … AS` declares.
     package var marks: [NarrowType] {

@@ -179,6 +179,10 @@ extension Binder {
                     self.details(of: $0.type, $0.details.modifier).modifier?.mark ?? .wide
                 }
             }
+            // The copy of an enum keeps the order of its labels.
+            for (field, column) in zip(fields, rows.plan.columns) where column.details.modifier?.textRules != nil {
+                table.modifiers[field.name] = column.details.modifier
+            }
             return .createTable(table, contents: rows)
         }
         guard syntax.columns.count + syntax.computed.count <= SQLLimits.columns else {

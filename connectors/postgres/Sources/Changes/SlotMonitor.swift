@@ -166,8 +166,11 @@ final class SlotMonitor: Sendable {
                 publication: known.publication
             )
             if !table.readers.isEmpty { now.awaitPublication(after: table.fingerprint, isUnread: table.isUnread) }
-            let interruption = now.interruptedPublication(since: table.fingerprint).map {
-                "the publication \($0) was altered, so changes of \(table.bookmark.table) may be missing"
+            let interruption: String? = try now.interruptedPublication(since: table.fingerprint).map {
+                name throws(PostgresError) in
+                try connection.ownsPublication(name, where: "NOT pubupdate")
+                    ? "Weir has disabled its publication, so that the application can still write to \(table.bookmark.table)"
+                    : "the publication \(name) was altered, so changes of \(table.bookmark.table) may be missing"
             }
             // The readers detect a replaced column themselves, unless an earlier version took the snapshot.
             let isUnchecked = table.columns != nil && table.bookmark.columnDigests.isEmpty

@@ -76,7 +76,7 @@ final class StatementRun: StatementComponent {
             if self.ledger.isComplete(self.deferred) { try self.runDeferred() }
             switch bound {
             case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
-            case .createTable(let table, nil) where table.external != nil || table.enforcesModifiers:
+            case .createTable(let table, nil) where table.external != nil || table.hasBindingModifiers:
                 self.session.viewStatements[table.name.lowercased()] = statement
             default: break
             }

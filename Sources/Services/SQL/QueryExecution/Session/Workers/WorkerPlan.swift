@@ -159,7 +159,7 @@ struct WorkerPlan {
         let statements = member.views.filter { name, _ in
             guard !isStream, case .table(let definition, _) = member.catalog[name] else { return true }
             return definition.external?.needsDeclaration == true || definition.hasComputedColumns
-                || definition.enforcesModifiers
+                || definition.hasBindingModifiers
         }
         // A change of dialect is sent as a statement, which earlier versions refuse.
         var (views, dialect) = ([View](), Dialect.weir)
