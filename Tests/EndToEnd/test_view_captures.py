@@ -62,6 +62,20 @@ class Captures(WithDatabase):
 
         self.becomes("total", "15")
 
+    def test_a_stored_table_is_refused_after_its_enum_has_changed_its_order(self):
+        self.server.sql("""CREATE TYPE old AS ENUM ('low', 'high', 'mid'); CREATE TYPE new AS ENUM ('low', 'mid', 'high');
+            CREATE TABLE c (id int PRIMARY KEY, level old); INSERT INTO c VALUES (1, 'mid'), (2, 'high')""")
+        self.declare("c")
+        self.view("top", "SELECT max(level) FROM c")
+        self.becomes("top", "mid")
+
+        self.server.sql("ALTER TABLE c ALTER level TYPE new USING level::text::new")
+
+        with self.assertRaisesRegex(pgwire.Error, "the type of 'level' has changed"):
+            self.view("other", "SELECT max(level) FROM c")
+        self.declare("c")
+        self.becomes("top", "high")
+
     def test_a_check_names_the_views_that_take_a_snapshot(self):
         self.view("old", "SELECT sum(v) FROM a")
         queries = {"served": "max(v) FROM a", "first": "sum(v) FROM b", "second": "max(v) FROM b"}

@@ -303,7 +303,9 @@ class Time(OnOneNode):
 
             self.sql.run(f"CREATE OR REPLACE MATERIALIZED VIEW m AS {query}")
 
-            self.assertEqual((self.sql.query("TABLE m"), self.sql.notices), (self.sql.query(query), []), test)
+            self.assertEqual(self.sql.query("TABLE m"), self.sql.query(query), test)
+            # A slow build reports its progress, which is not a warning.
+            self.assertEqual([notice for notice in self.sql.notices if not str(notice).startswith("00000")], [], test)
 
     def test_each_form_follows_the_clock_across_a_restart(self):
         window = "now() - ts BETWEEN INTERVAL '0 s' AND INTERVAL '4 s'"

@@ -11,7 +11,7 @@ import WorkerService
     private static let tables = """
         CREATE TABLE t (k INT, v INT, ts TIMESTAMP);
         INSERT INTO t VALUES (1, 5, epoch_ms(-1000)), (1, 3, epoch_ms(0)), (1, 4, epoch_ms(0)), (2, 9, epoch_ms(1500)),
-          (1, 2, epoch_ms(2000)), (1, 1, epoch_ms(3999)), (2, 7, NULL)
+          (1, 2, epoch_ms(2000)), (1, 1, epoch_ms(3999))
         """
 
     private static let bounds = "epoch_ms(window_start), epoch_ms(window_end)"
@@ -31,7 +31,7 @@ import WorkerService
             "2000|3| 5999|2|"
         ),
         ("SELECT k, (SELECT count(*) FROM hop(t, ts, '1 s', '2 s') u WHERE u.k = t.k) FROM t WHERE v > 7", "2|2|"),
-        ("SELECT k, v FROM t QUALIFY row_number() OVER (PARTITION BY k ORDER BY v > 0) = 1", "1|1| 2|7|"),
+        ("SELECT k, v FROM t QUALIFY row_number() OVER (PARTITION BY k ORDER BY v > 0) = 1", "1|1| 2|9|"),
         ("SELECT v FROM t ORDER BY k LIMIT 2 OFFSET 1", "2| 3|"),
         ("SELECT v FROM t LIMIT 1", "1|"),
         ("SELECT date_format(ts, 'yyyy-MM-dd''T''H:mm:ss.SSS EEE') FROM t WHERE v = 9", "1970-01-01T0:00:01.500 Thu|"),

@@ -30,11 +30,13 @@ struct TextEvidence {
     private var (valueCount, dateCount) = (0, 0)
     private var spellings: [Spelling] = []
     private var spelled = ""
+    private var forms = UnorderedForms()
 
     mutating func add(_ cells: Column, isLoose: Bool) throws(QueryError) {
         // Later cells cannot change the explanation of ordinary text.
         guard
             self.valueCount < Self.probeCount || self.firstWord == nil || self.dateCount > 0 || !self.spellings.isEmpty
+                || self.forms.hasAny
         else { return }
         let (texts, uncheckedCount) = (cells.texts, self.valueCount)
         for row in 0..<cells.count where texts[row].count > 0 {
@@ -44,6 +46,7 @@ struct TextEvidence {
             if isWord, isLoose, text.engineBytes.isMissingValue { continue }
             self.valueCount += 1
             if self.first == nil { self.first = text.excerpt }
+            self.forms.add(text)
             guard !text.startsWithDate else {
                 self.dateCount += 1
                 continue
@@ -83,9 +86,10 @@ struct TextEvidence {
         if column.field.type == type { column.pattern = fitting[0].pattern }
     }
 
-    /// Returns why the column is text although at least half of its values are dates.
+    /// Returns why the column is text although at least half of its values are dates, times or amounts.
     func doubt(about name: String) -> String? {
         let start = "the column '\(name)' is read as text, because "
+        if let cause = self.forms.cause(amongCount: self.valueCount, column: name) { return start + cause }
         let fewest = self.spellings.map(\.mismatchCount).min()
         let best = self.spellings.filter { $0.mismatchCount == fewest && 2 * $0.mismatchCount <= self.valueCount }
         guard let spelling = best.first else {
@@ -161,5 +165,9 @@ extension TextColumn {
 }
 
 extension TextTable: InferredTable {
-    var inference: InferenceNotes { self.schema.inference }
+    var inference: InferenceNotes {
+        var notes: InferenceNotes = self.schema.inference
+        notes.hasDayFirstDates = self.schema.columns.contains { $0.pattern?.hasPrefix("%d") == true }
+        return notes
+    }
 }

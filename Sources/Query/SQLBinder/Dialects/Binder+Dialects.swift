@@ -34,6 +34,7 @@ extension Binder {
     func inDialect(_ value: Expression, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let range = self.range(of: syntax)
         var value = self.trackingOrigin(of: value, syntax)
+        self.checkDateLiterals(in: value, syntax)
         guard self.dialect == .postgres else {
             self.checkGlobalFlag(in: value, syntax)
             switch syntax.kind {

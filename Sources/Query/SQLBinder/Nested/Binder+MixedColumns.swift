@@ -80,11 +80,17 @@ extension Binder {
 
 /// The errors of the columns that pass on the values of a table's column.
 private struct ColumnOrigins {
+    /// The functions after which the text of a number still has the wrong order.
+    private static let cleaningFunctions: Set<String> = ["nullif", "trim", "btrim", "ltrim", "rtrim"]
+
     private var errors: [Int: QueryError] = [:]
 
     private func error(of value: Expression) -> QueryError? {
         guard value.details.nested == nil else { return nil }
         if let id = value.columnID { return self.errors[id] }
+        if case .call(let name) = value.kind, Self.cleaningFunctions.contains(name) {
+            return value.arguments.first.flatMap(self.error)
+        }
         return [.coalesce, .conditional].contains(value.kind) ? value.arguments.compactMap(self.error).first : nil
     }
 

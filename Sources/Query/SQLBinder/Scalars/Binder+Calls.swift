@@ -110,6 +110,15 @@ extension Binder {
         self.checkRounding(name.key, arguments)
         if name.key == "error" { self.raisesErrors = true }
         if let result = try self.dialectCall(name.key, arguments, at: range) { return result }
+        return try self.plainCall(name, arguments, at: range)
+    }
+
+    /// Binds a function of the function table, and suggests a similar name for an unknown one.
+    private func plainCall(
+        _ name: Name,
+        _ arguments: [Expression],
+        at range: Range<Int>
+    ) throws(QueryError) -> Expression {
         do {
             return try .makeCall(name.key, arguments, at: range)
         } catch {

@@ -18,6 +18,9 @@ package struct InferenceNotes: Sendable {
     /// The lower-case names of the `TEXT` columns whose values are mostly numbers or dates, which have another order.
     package var unordered: Set<String> = []
 
+    /// Whether the dates of a column were found to start with the day.
+    package var hasDayFirstDates: Bool = false
+
     /// Why the files may have further columns, or nil if all columns are known.
     package var missingColumns: String?
 

@@ -40,6 +40,7 @@ extension Binder {
             return table
         }
         var table = table
+        if columns == nil, schema.hasDefaults { self.checkTextRules(of: table, against: schema.fields, at: name.range) }
         // A declaration as text does not give a value of a database the rules of text.
         for field in schema.fields where columns == nil && schema.hasDefaults && table.modifiers[field.name] == nil {
             guard let modifier = TypeModifier(markedIn: field), modifier.textRules != nil else { continue }
@@ -67,6 +68,18 @@ extension Binder {
         table.external?.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) }
         table.external?.primaryKey = schema.primaryKey
         return table
+    }
+
+    /// Refuses a stored table whose column the database now compares or orders in another way.
+    private func checkTextRules(of table: TableDefinition, against present: [Field], at range: Range<Int>) {
+        for field in table.fields where field.textRules != .unknown {
+            guard let now = present.first(where: { $0.name == field.name })?.textRules,
+                now.contradicts(field.textRules)
+            else { continue }
+            let message: String = "the type of '\(field.name)' has changed since the table '\(table.name)' was stored"
+            let help: String = "repeat the table's definition with CREATE OR REPLACE TABLE"
+            self.doubt(QueryError("type-mismatch", message, help: help, at: range))
+        }
     }
 
     /// Gives declared columns the 32-bit floats and the binary UUIDs in which their connector stores them.
@@ -162,5 +175,14 @@ extension Binder {
         let schema: RowSchema? = try self.schema(of: declared, isWritten: true, at: range)
         (result.primaryKey, result.hasFoundKey) = (schema?.primaryKey ?? [], schema?.hasDefaults == true)
         return result
+    }
+}
+
+extension TextRules {
+    /// Returns whether values that the earlier rules know have another order or equality now.
+    fileprivate func contradicts(_ earlier: TextRules) -> Bool {
+        guard case (.labels(let new), .labels(let old)) = (self, earlier) else { return self != earlier }
+        let common: Set<String> = Set(new).intersection(old)
+        return new.filter(common.contains) != old.filter(common.contains)
     }
 }

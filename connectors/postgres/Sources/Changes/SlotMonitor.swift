@@ -145,6 +145,18 @@ final class SlotMonitor: Sendable {
         }
     }
 
+    /// Explains why the table's publication may have omitted changes since the last examination, if it may have.
+    private static func interruption(
+        of table: WatchedTable,
+        _ now: CatalogFingerprint,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) -> String? {
+        guard let name = now.interruptedPublication(since: table.fingerprint) else { return nil }
+        return try connection.ownsPublication(name, where: "NOT pubupdate")
+            ? "Weir has disabled its publication, so that the application can still write to \(table.bookmark.table)"
+            : "the publication \(name) was altered, so changes of \(table.bookmark.table) may be missing"
+    }
+
     private static func examine(
         _ known: Database,
         _ connection: PostgresConnection
@@ -166,12 +178,7 @@ final class SlotMonitor: Sendable {
                 publication: known.publication
             )
             if !table.readers.isEmpty { now.awaitPublication(after: table.fingerprint, isUnread: table.isUnread) }
-            let interruption: String? = try now.interruptedPublication(since: table.fingerprint).map {
-                name throws(PostgresError) in
-                try connection.ownsPublication(name, where: "NOT pubupdate")
-                    ? "Weir has disabled its publication, so that the application can still write to \(table.bookmark.table)"
-                    : "the publication \(name) was altered, so changes of \(table.bookmark.table) may be missing"
-            }
+            let interruption: String? = try Self.interruption(of: table, now, connection)
             // The readers detect a replaced column themselves, unless an earlier version took the snapshot.
             let isUnchecked = table.columns != nil && table.bookmark.columnDigests.isEmpty
             let replacement = (isUnchecked ? now.replacedColumn(since: table.fingerprint) : nil).map {

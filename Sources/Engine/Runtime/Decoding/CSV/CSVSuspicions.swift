@@ -135,6 +135,9 @@ package struct TotalLine {
     /// The number of bytes that are examined at the end of a block.
     private static let byteLimit: Int = 4_096
 
+    /// The number of notes, such as the date of an export, that may follow the totals.
+    private static let noteLimit: Int = 3
+
     private static let labels: [[UInt8]] = [
         "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "gesamtergebnis", "insgesamt",
         "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "Итого", "ИТОГО",
@@ -165,22 +168,38 @@ package struct TotalLine {
     /// `carried` is the partial line that was carried over from the previous block.
     package mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
         let lowest = max(block.count - Self.byteLimit, 0)
-        var end = block.count
-        while end > lowest, block[end - 1] <= UInt8(ascii: " ") || block[end - 1] == syntax.separator { end -= 1 }
+        var (start, end): (Int, Int) = Self.lastLine(of: block, in: lowest..<block.count, syntax)
         guard end > 0 else { return }
-        var start = end
-        while start > lowest, block[start - 1] != syntax.lineEnd { start -= 1 }
+        for _ in 0..<Self.noteLimit {
+            guard start > lowest, !(start..<end).contains(where: { block[$0] == syntax.separator }),
+                !Self.isLabelled(block.slice(start, end), syntax)
+            else { break }
+            (start, end) = Self.lastLine(of: block, in: lowest..<start, syntax)
+        }
         self.text = nil
         guard start > lowest || start == 0 && !isFirst && carried.count <= Self.byteLimit else { return }
         var line = ByteBuffer()
         if start == 0 { line.append(carried) }
         line.append(block.slice(start, end))
         guard Self.isLabelled(line.bytes, syntax) else { return }
-        // The first line may be the header, or incomplete.
+        // The first line may be the header, or incomplete. A subtotal covers only the rows after the previous one.
         let above: [[String]] = block.slice(lowest, start).parts(separatedBy: syntax.lineEnd).dropFirst()
-            .filter { $0.count > 0 }.map { CSVHeader.fields(in: $0, syntax) }
+            .filter { $0.count > 0 }.reversed().prefix { !Self.isLabelled($0, syntax) }.map {
+                CSVHeader.fields(in: $0, syntax)
+            }
         guard Self.mayBeSum(CSVHeader.fields(in: line.bytes, syntax), of: above) else { return }
         self.text = line.slice(0, min(line.count, CellExample.byteLimit)).string
+    }
+
+    /// Returns the last line in a range that has any content, without its trailing separators.
+    private static func lastLine(of block: Bytes, in range: Range<Int>, _ syntax: CSVSyntax) -> (Int, Int) {
+        var end: Int = range.upperBound
+        while end > range.lowerBound, block[end - 1] <= UInt8(ascii: " ") || block[end - 1] == syntax.separator {
+            end -= 1
+        }
+        var start: Int = end
+        while start > range.lowerBound, block[start - 1] != syntax.lineEnd { start -= 1 }
+        return (start, end)
     }
 
     /// Returns false if each number of a line is too small to be the sum of its column.
