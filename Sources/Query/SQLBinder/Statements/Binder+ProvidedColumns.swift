@@ -40,7 +40,7 @@ extension Binder {
             return table
         }
         var table = table
-        if columns == nil, schema.hasDefaults { self.checkTextRules(of: table, against: schema.fields, at: name.range) }
+        if columns == nil { self.checkStoredRules(of: table, at: name) }
         // A declaration as text does not give a value of a database the rules of text.
         for field in schema.fields where columns == nil && schema.hasDefaults && table.modifiers[field.name] == nil {
             guard let modifier = TypeModifier(markedIn: field), modifier.textRules != nil else { continue }
@@ -71,14 +71,18 @@ extension Binder {
     }
 
     /// Refuses a stored table whose column the database now compares or orders in another way.
-    private func checkTextRules(of table: TableDefinition, against present: [Field], at range: Range<Int>) {
-        for field in table.fields where field.textRules != .unknown {
-            guard let now = present.first(where: { $0.name == field.name })?.textRules,
-                now.contradicts(field.textRules)
+    private func checkStoredRules(of table: TableDefinition, at name: Name) {
+        // The scan reports a database that is unavailable, and a resumed stream needs the rules of its state.
+        guard let stored = self.fixedSchema?.fields.filter({ $0.textRules != .unknown }), !stored.isEmpty,
+            self.context.identifiers.storedGeneration == nil, let reference = table.external, reference.fields == nil,
+            let present = try? self.context.resolver.schema(of: reference.withoutNarrowTypes, isWritten: false)
+        else { return }
+        for field in stored {
+            guard present.fields.first(where: { $0.name == field.name })?.textRules.contradicts(field.textRules) == true
             else { continue }
-            let message: String = "the type of '\(field.name)' has changed since the table '\(table.name)' was stored"
+            let message: String = "the type of '\(field.name)' has changed since the table '\(name.text)' was stored"
             let help: String = "repeat the table's definition with CREATE OR REPLACE TABLE"
-            self.doubt(QueryError("type-mismatch", message, help: help, at: range))
+            self.doubt(QueryError("type-mismatch", message, help: help, at: name.range))
         }
     }
 
