@@ -127,7 +127,8 @@ class AvroFiles(WithFixtures):
         self.assertIn(b'["null","float"]', (self.directory / "types-copy.avro").read_bytes())
 
     def test_files_with_different_schemas_are_united(self):
-        query = "SELECT typeof(max(id)), count(extra), max(value), count(*) FROM read_avro(['empty.avro', 'codec-xz.avro', 'strings.avro'], union_by_name => true)"
+        query = """SELECT typeof(max(id)), count(extra), max(value), count(*)
+            FROM read_avro(['empty.avro', 'codec-xz.avro', 'strings.avro'], union_by_name => true)"""
         self.assertEqual(self.rows(query), [["BIGINT", 0, "b", 102]])
 
     def test_a_readers_schema_renames_promotes_and_adds_fields(self):

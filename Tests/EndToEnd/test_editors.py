@@ -86,7 +86,8 @@ class LanguageServer(WithDirectory):
 
     def test_formatting_waits_for_a_readable_change(self):
         self.open("edited.fl", "(define   old 1)")
-        change = frame({"method": "textDocument/didChange", "params": {"textDocument": self.document, "contentChanges": [{"text": "( f )"}]}})
+        edit = {"textDocument": self.document, "contentChanges": [{"text": "( f )"}]}
+        change = frame({"method": "textDocument/didChange", "params": edit})
         for text, edits in (b"(\xe9)  ", []), (b"( f )", ["(f)\n"]):
             self.send(change.replace(b"( f )", text))
             self.receive()

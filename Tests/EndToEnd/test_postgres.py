@@ -164,7 +164,8 @@ class Tables(Base):
     def test_pushed_filters_select_the_rows_that_weir_selects(self):
         create_types([name for name in TYPES if name != "numeric(50,2)"])
         pg.sql("""ALTER TABLE s ADD word text COLLATE "en-x-icu"; UPDATE s SET word = (ARRAY['a', 'B', 'it''s\\'])[id]""")
-        filters = ["word < 'a'", "word >= 'B'", "word = 'it''s\\'", "mood < 'happy'", "mood = 'other'", "uuid = 'x'", "inet::TEXT = '10.0.0.1'",
+        filters = ["word < 'a'", "word >= 'B'", "word = 'it''s\\'", "mood < 'happy'", "mood = 'other'", "uuid = 'x'",
+                   "inet::TEXT = '10.0.0.1'",
                    f"uuid = '{TYPES['uuid'][0]}'", '"real" = 0.1', "float8 > 1", "int2 < 100000", "oid > -1", "\"char(5)\" = 'ab'",
                    "price >= 1.5", "\"date\" > '2000-01-01'", "\"timestamp\" <= '2024-02-29'", "id IN (1, 3)", "bool = true"]
         counts = " UNION ALL ".join(f"SELECT {n}, count(*) FROM @ WHERE {text}" for n, text in enumerate(filters)) + " ORDER BY 1"

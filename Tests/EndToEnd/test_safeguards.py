@@ -132,7 +132,8 @@ SAFEGUARDS = {
     "edited_aggregate": Safeguard("warning: .* loses sum.*, and gains .*, which is null", *stream_only(
         NO_STATE, Case(LISP_WINDOW, edit=("(sum :cents)", "(sum :net_amount)")), Case(SQL_WINDOW, edit=("2 *", "100 *")))),
     "misspelt_field": Safeguard("(?is)netAmount.*did you mean \\W?net_amount", *batch_and_stream(
-        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True), Case(sql("FROM sales", "netAmount INT"), fails=True)),
+        Case(lisp("sales (map (lambda (sale) [(get sale :netAmount)]))"), fails=True),
+        Case(sql("FROM sales", "netAmount INT"), fails=True)),
         needs_records=True),
     "misspelt_field_of_second_source": Safeguard("(?s)raeson.*did you mean \\W?reason", *batch_and_stream(
         Case(lisp("(union sales reasons)", BOTH + "(flow reasons refunds (map (lambda (refund) [(get refund :raeson)])))"), fails=True),

@@ -118,7 +118,8 @@ class SQLValues(harness.WithDirectory):
 
     def test_a_definition_keeps_the_datestyle_of_its_author(self):
         path = self.write("days.jsonl", '{"day": "02/03/2024"}\n')
-        self.sql.run(f"""SET DateStyle = DMY; CREATE VIEW late AS SELECT '02/03/2024'::date; CREATE TEMP VIEW own AS SELECT '02/03/2024'::date;
+        self.sql.run(f"""SET DateStyle = DMY; CREATE VIEW late AS SELECT '02/03/2024'::date;
+            CREATE TEMP VIEW own AS SELECT '02/03/2024'::date;
             CREATE TABLE days (day TEXT, parsed AS day::date) WITH (path = '{path}', follow = true);
             CREATE MATERIALIZED VIEW kept AS SELECT day::date FROM days; SET DateStyle = MDY; ALTER MATERIALIZED VIEW kept REBUILD""")
 

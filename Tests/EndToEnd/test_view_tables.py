@@ -101,7 +101,8 @@ class Snapshots(WithTwoViews):
         writer, done = self.session(), threading.Event()
 
         def write():
-            while not done.is_set():
+            # A table joins only when its reader has caught up, which a writer without a pause can prevent on a busy machine.
+            while not done.wait(0.01):
                 writer.run("UPDATE a SET v = v + 1;" + "".join(f"INSERT INTO {name} VALUES (1);" for name in names))
 
         thread = threading.Thread(target=write)
