@@ -68,15 +68,15 @@ class Health(WithHealth):
 
     def test_a_mismatch_outlasts_a_restart(self):
         self.lines("taps-1", {"amount": 1})
-        self.table("taps", "amont INT")
-        self.sql.run("CREATE MATERIALIZED VIEW tapped AS SELECT sum(amont) AS total FROM taps")
+        self.table("taps", "price INT")
+        self.sql.run("CREATE MATERIALIZED VIEW tapped AS SELECT sum(price) AS total FROM taps")
         job = self.status("tapped", "job")
         runs = self.job(job)["runs"]
 
         os.kill(max(nodes.workers_of(self.nodes)), signal.SIGKILL)
 
         self.until(lambda: "restarts" in self.job(job) or self.job(job)["runs"] > runs, "the view restarts")
-        self.assert_reported("tapped", "mismatch", "has the field amont")
+        self.assert_reported("tapped", "mismatch", "has the field price")
 
     def test_a_field_that_an_earlier_run_has_seen_is_not_missing(self):
         program = self.write("optional.sql", f"""CREATE TABLE i (a INT, b INT)
@@ -90,17 +90,18 @@ class Health(WithHealth):
 
             self.assertNotIn("has the field", errors)
 
-    def test_an_absent_column_is_a_problem_only_if_it_seems_misspelt(self):
-        for field, health in ("unread", []), ("other", ["degraded"]), ("cupon", ["unhealthy"]):
+    def test_an_absent_column_is_an_error_only_if_it_seems_misspelt(self):
+        for field, health in ("unread", []), ("other", ["degraded"]), ("cupon", None):
             path = self.write(f"{field}.jsonl", f'{{"a": 1, "{field}": 2}}\n')
             program = self.write("absent.sql", f"""CREATE TABLE i (a INT, coupon INT, unread INT) WITH (path = '{path}', follow = true);
                 COPY (SELECT a, coupon FROM i) TO '-' (format = 'json')""")
 
             command = [harness.WEIR, "run", program, "--until-idle", "200ms"]
-            errors = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
 
-            self.assertIn("has the field coupon", errors)
-            self.assertEqual([word for word in ("degraded", "unhealthy") if word in errors], health, errors)
+            self.assertIn("has the field coupon", done.stderr)
+            words = [word for word in ("degraded", "unhealthy") if word in done.stderr]
+            self.assertEqual(None if done.returncode else words, health, done.stderr)
 
     def test_a_failed_job_has_a_health(self):
         program = f"""(define-mapreduce broken :input (distributed-files "{self.write('broken.txt', 'a')}")
