@@ -41,7 +41,13 @@ extension Binder {
             case .compare, .isSame, .inList: return try self.adaptingLiterals(in: value, at: range)
             case .cast(_, let isLenient)
             where TypeModifier(syntax.typeName, value.type) == .uuid && self.normalisesUUIDs:
-                value = try self.modified(value, by: .uuid, isLenient: isLenient, at: range)
+                // A cast of this dialect does not check its value, so other text stays as it is.
+                let (text, keepsText): (Expression, Bool) = (value, !isLenient && value.type == .text)
+                let uuid: Expression = try self.modified(value, by: .uuid, isLenient: isLenient || keepsText, at: range)
+                value = uuid
+                if keepsText {
+                    value = try Expression.makeCall("coalesce", [uuid, text], at: range).with(uuid.details)
+                }
                 value.details.modifier = .providedUUID
                 return value
             default: return value
