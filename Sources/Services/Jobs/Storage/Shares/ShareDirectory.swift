@@ -109,7 +109,9 @@ package struct ShareDirectory: Sendable {
             kept.formUnion(Self.files(in: list).map(\.name))
         }
         let obsolete = names.filter { !isNewer($0) && !kept.contains($0) }
-        return obsolete.count { (try? self.disk.remove("\(self.path)/\($0)")) != nil } == names.count
+        let removedCount = obsolete.count { (try? self.disk.remove("\(self.path)/\($0)")) != nil }
+        // An empty directory is not visited again, so a loss of power must not bring its files back.
+        return removedCount == names.count && (try? self.disk.synchronizeDirectory(self.path)) != nil
     }
 }
 
