@@ -16,6 +16,7 @@ import s3server
 import shares
 from harness import WEIR
 from limits import WAIT_SECONDS
+from python_tools import is_running
 from serving import eventually
 
 KEYS = 4_000
@@ -100,8 +101,10 @@ class State(DistinctKeys):
     def test_the_state_survives_the_loss_of_two_disks(self):
         self.submit()
         self.assert_exact()
-        for node, _ in self.members()[:2]:
+        for node, worker in self.members()[:2]:
             node.kill()
+            # A worker writes to the directory until it notices that its node has ended.
+            eventually(lambda worker=worker: not is_running(worker), "the worker exits")
             shutil.rmtree(node.directory)
         self.feed()
         self.assert_exact()
