@@ -87,15 +87,31 @@ class Rotations(InDirectory):
         self.assertEqual(self.resume(stream()), entries(100, 130))
         self.assertNotIn("warning", self.stderr)
 
-    def test_a_rotation_gets_a_warning_only_if_the_source_declares_that_there_are_none(self):
+    def test_a_rotation_stops_the_stream_only_if_the_source_declares_that_there_are_none(self):
         self.append(text(0, 1))
         self.resume(stream())
-        for number, option in enumerate([":rotates false", ":rotates true", ""], start=1):
+        for number, option in enumerate([":rotates true", "", ":rotates false"], start=1):
             self.log.rename(self.log.with_name(f"app.log.{number}"))
             self.append(text(number, number + 1))
+            stops = "false" in option
 
-            self.assertEqual(self.resume(stream(f'"logs/app.log" :follow true {option}')), entries(number, number + 1))
-            self.assertEqual("was rewritten" in self.stderr, "false" in option, self.stderr)
+            found = self.resume(stream(f'"logs/app.log" :follow true {option}'), code=int(stops))
+
+            self.assertEqual((found, "was rewritten" in self.stderr), ([] if stops else entries(number, number + 1), stops))
+
+    def test_an_edit_of_equal_length_stops_the_stream_but_a_new_time_does_not(self):
+        self.append(text(0, 2_000))
+        self.resume(stream())
+        self.log.touch()
+        self.assertEqual(self.resume(stream()), [])
+
+        self.log.write_bytes(text(0, 2_000).replace(b"1000", b"7777"))
+
+        for _ in range(2):
+            self.assertEqual(self.resume(stream(), code=1), [])
+            self.assertIn("has been edited", self.stderr)
+        self.append(text(2_000, 2_001))
+        self.assertEqual(self.resume(stream('"logs/app.log" :follow true :allow-partial true')), entries(2_000, 2_001))
 
     def test_a_corrected_file_stops_the_stream_unless_it_is_declared_to_rotate(self):
         self.append(text(0, 9))

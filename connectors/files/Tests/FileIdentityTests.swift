@@ -101,6 +101,7 @@ import Testing
         arguments: [
             ("y\n", "", false, 1), ("y\n", "z\n", false, 1), ("y\n", "", true, 1),
             ("x\n", "", false, 0), ("x\n", "z\n", false, 0), ("x\n", "z\n", true, 0),
+            ("y\n", "z\n", true, 1), ("x\n", "", true, 0),
         ],
         [false, true]
     )

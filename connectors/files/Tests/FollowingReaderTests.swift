@@ -185,6 +185,15 @@ import Testing
         )
     }
 
+    @Test func `a CSV file with another separator is rejected with the option`() throws {
+        try self.directory.write("id;price\n1;1,50\n2;2,75\n", to: "a.csv")
+        let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
+
+        let error = #expect(throws: ConnectorError.self) { try following.read() }
+
+        #expect(error?.message.contains("set :separator") == true)
+    }
+
     @Test func `a single-column CSV file may have separators in its values`() throws {
         try self.directory.write("name\nAnn\n\"B, Carl\"\nD; E\n", to: "a.csv")
         let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))

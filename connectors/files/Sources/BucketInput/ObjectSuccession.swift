@@ -172,11 +172,7 @@ struct ObjectSuccession {
                 case .repeats: "it was rewritten, and repeats records that were already read"
                 default: "it was rewritten, and may repeat records that were already read"
                 }
-            let message: String =
-                "cannot follow '\(object.path)': \(reason); restore the file and append the correction, start the job "
-                + "again without its output, or set :rotates true (rotates in SQL) to read the whole file again"
-            // A materialized view answers this fault with a rebuild.
-            throw ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
+            throw .corrected(object.path, reason)
         }
         try self.checkIsRead(old)
         if self.rotates == nil { self.outcome.rewritten.append(object.path) }

@@ -17,6 +17,13 @@ struct ByteDigest: Hashable, Sendable {
 
     func matches(_ bytes: [UInt8]) -> Bool { ByteDigest(of: bytes, at: self.offset) == self }
 
+    /// Returns the digest of this range together with the bytes that follow it.
+    func appending(_ bytes: [UInt8]) -> ByteDigest {
+        var hash = RunningHash(value: self.hash)
+        for byte in bytes { hash.add(byte) }
+        return ByteDigest(offset: self.offset, length: self.length + bytes.count, hash: hash.value)
+    }
+
     /// Returns whether a text has the lines of this anchor in any place.
     func hasLines(in bytes: [UInt8]) -> Bool {
         guard self.length == Self.anchorLimit else { return false }
@@ -41,7 +48,7 @@ extension ByteDigest {
 ///
 /// Its values are stored in checkpoints, so the algorithm must not change.
 struct RunningHash {
-    private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
+    var value: UInt64 = 0xCBF2_9CE4_8422_2325
 
     mutating func add(_ byte: UInt8) { self.value = (self.value ^ UInt64(byte)) &* 0x100_0000_01B3 }
 }

@@ -36,6 +36,9 @@ struct FileRecord: Hashable, Sendable {
     /// A digest of length 0 requires only that the content extends to its offset.
     var anchor: ByteDigest?
 
+    /// The digest of a plain file's start, if that is longer than ``head``, which reveals edits.
+    var body: ByteDigest?
+
     var signature = ContentSignature()
 
     /// The largest content length observed so far.
@@ -143,7 +146,7 @@ struct FileBookmark: Hashable, Sendable {
         let texts = [
             record.home == record.path ? "" : Self.hexadecimal(record.home),
             record.location == record.home ? "" : Self.hexadecimal(record.location),
-            record.baseline.map(Self.text) ?? "", String(record.generation, radix: 16),
+            Self.digests(of: record), String(record.generation, radix: 16),
         ]
         return record.path + "#" + (numbers.map { String($0, radix: 16) } + texts).joined(separator: ".")
     }
@@ -155,9 +158,13 @@ struct FileBookmark: Hashable, Sendable {
         text.utf8.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
-    private static func text(of baseline: RotationBaseline) -> String {
-        let heads = baseline.heads.flatMap { [UInt64($0.offset), UInt64($0.length), $0.hash] }
-        return ([UInt64(bitPattern: baseline.startTime)] + heads).map { String($0, radix: 16) }.joined(separator: "-")
+    /// Encodes the baseline and the body, whose length distinguishes it from the heads of the baseline.
+    private static func digests(of record: FileRecord) -> String {
+        guard record.baseline != nil || record.body != nil else { return "" }
+        let digests: [ByteDigest] = (record.baseline?.heads ?? []) + [record.body].compactMap(\.self)
+        let numbers: [UInt64] = digests.flatMap { [UInt64($0.offset), UInt64($0.length), $0.hash] }
+        return ([UInt64(bitPattern: record.baseline?.startTime ?? .max)] + numbers).map { String($0, radix: 16) }
+            .joined(separator: "-")
     }
 }
 
@@ -224,10 +231,18 @@ extension FileBookmark {
         let fields = texts[2].split(separator: "-")
         let numbers = fields.compactMap { UInt64($0, radix: 16) }
         guard numbers.count == fields.count, numbers.count % 3 == 1 else { return false }
-        let heads = stride(from: 1, to: numbers.count, by: 3).prefix(RotationBaseline.headLimit).compactMap { index in
-            Self.digest(numbers[index], numbers[index + 1], numbers[index + 2], limit: ByteDigest.headLimit)
+        let digests: [ByteDigest] = stride(from: 1, to: numbers.count, by: 3).compactMap { index in
+            Self.digest(
+                numbers[index],
+                numbers[index + 1],
+                numbers[index + 2],
+                limit: Int(FileTracker.hashedBytesLimit)
+            )
         }
-        self.record.baseline = RotationBaseline(startTime: Int64(bitPattern: numbers[0]), heads: heads)
+        self.record.body = digests.last { $0.offset == 0 && $0.length > ByteDigest.headLimit }
+        let heads = Array(digests.filter { $0.length <= ByteDigest.headLimit }.prefix(RotationBaseline.headLimit))
+        let startTime = Int64(bitPattern: numbers[0])
+        if startTime != .max { self.record.baseline = RotationBaseline(startTime: startTime, heads: heads) }
         return true
     }
 

@@ -3,60 +3,74 @@ internal import CoreTypes
 
 /// The detection of edits, which matter because a stream cannot retract the rows of a file.
 extension FileTracker {
-    /// The size up to which a file is hashed whole, which is also the number of bytes that one scan may hash.
-    private static let hashedBytesLimit: Int64 = 4 << 20
+    /// The number of a file's first bytes that are hashed, which is also the number of bytes that one scan may hash.
+    static let hashedBytesLimit: Int64 = 4 << 20
 
     /// Checks whether a file has changed between its head and its anchor, both of which still match.
-    mutating func noteChange(of index: Int, from old: FileStamp, _ disk: some FileInspector) {
-        let record = self.files[index].record
-        guard let file = self.files[index].file, file.stamp != old else { return }
+    mutating func noteChange(of index: Int, from old: TrackedFile, _ scan: Scan, _ disk: some FileInspector) {
+        let record: FileRecord = self.files[index].record
+        guard let file = self.files[index].file, file.stamp != old.record.stamp else { return }
         guard record.kind != .typed else {
             // A run may end before the file has settled, and the next one would not see the change.
             if !record.signature.isKnown, record.anchor?.offset ?? 0 > record.head.end {
-                self.effects.append(.edited(record.path))
+                self.effects.append(.touched(record.path))
             }
             return
         }
-        let digest = self.files[index].digest.take()
         // A truncation leaves a hole at the start, and a rotation copies or compresses the content.
-        let isInPlace = record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        let isInPlace: Bool =
+            scan.checksEdits && record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        let hasGrown: Bool = file.stamp.size != old.record.stamp.size || record.length > old.record.length
         self.files[index].mayBeEdited =
-            isInPlace && digest == nil && file.stamp.size == old.size && old.size > record.head.end
-        guard isInPlace, let digest, let bytes = disk.bytes(of: file, at: 0, count: digest.length) else { return }
-        if bytes.count == digest.length, !digest.matches(bytes) { self.effects.append(.edited(record.path)) }
+            isInPlace && !hasGrown && old.record.length > record.body?.end ?? 0 && file.stamp.size > record.head.end
+        guard isInPlace, let body = record.body else { return self.files[index].record.body = nil }
+        if hasGrown, old.isReadable, record.inode == old.record.inode {
+            let isQuiet: Bool = scan.now - (old.changedAt ?? scan.now) >= Self.settleMilliseconds
+            guard scan.checksAppends, isQuiet, body.end <= self.hashBudget else { return }
+            self.hashBudget -= body.end
+        }
+        guard let bytes = disk.bytes(of: file, at: 0, count: body.length), bytes.count == body.length,
+            !body.matches(bytes)
+        else { return }
+        (self.files[index].record.body, self.files[index].mayBeEdited) = (nil, false)
+        self.effects.append(.edited(record.path))
     }
 
-    /// Reports the edits of files that have settled, and hashes their content.
+    /// Hashes the new content of files, and reports the doubtful changes of those that have settled.
     mutating func checkEdits(_ scan: Scan, _ disk: some FileInspector) {
-        var budget = Self.hashedBytesLimit
         for index in self.awake.sorted() where self.files[index].isReadable {
-            let tracked = self.files[index]
+            self.extendBody(of: index, disk)
+            let tracked: TrackedFile = self.files[index]
             // An append sets the modification time before the size, and a rotation may use a temporary name.
             guard scan.now - (tracked.changedAt ?? scan.now) >= Self.settleMilliseconds else { continue }
             if tracked.isBackup { self.reportReplacement(of: index) }
             if tracked.mayBeEdited, self.configuration.rotates != true {
                 self.files[index].mayBeEdited = false
-                self.effects.append(.edited(tracked.record.path))
+                self.effects.append(.touched(tracked.record.path))
             }
-            guard Self.needsDigest(tracked), let file = tracked.file, file.stamp.size <= budget else { continue }
-            budget -= file.stamp.size
-            guard let bytes = disk.bytes(of: file, at: 0, count: Int(file.stamp.size)),
-                disk.file(at: file.path)?.stamp == file.stamp
-            else { continue }
-            self.files[index].digest = ByteDigest(of: bytes, at: 0)
         }
     }
 
-    private static func needsDigest(_ tracked: TrackedFile) -> Bool {
-        guard tracked.digest == nil, tracked.record.kind == .plain, let size = tracked.file?.stamp.size else {
-            return false
-        }
-        return size > tracked.record.head.end && size <= self.hashedBytesLimit && tracked.record.isAtHome
+    private mutating func extendBody(of index: Int, _ disk: some FileInspector) {
+        let (tracked, count): (TrackedFile, Int64) = (self.files[index], Self.unhashedCount(of: self.files[index]))
+        let body: ByteDigest = tracked.record.body ?? ByteDigest(of: [], at: 0)
+        guard count > 0, count <= self.hashBudget, let file = tracked.file else { return }
+        self.hashBudget -= count
+        guard let bytes = disk.bytes(of: file, at: body.end, count: Int(count)), bytes.count == count else { return }
+        self.files[index].record.body = body.appending(bytes)
+    }
+
+    private static func unhashedCount(of tracked: TrackedFile) -> Int64 {
+        let record: FileRecord = tracked.record
+        guard record.kind == .plain, record.head.offset == 0, record.isAtHome,
+            tracked.readableLength > ByteDigest.headLimit
+        else { return 0 }
+        return min(tracked.readableLength, self.hashedBytesLimit) - (record.body?.end ?? 0)
     }
 
     /// Returns whether ``checkEdits(_:_:)`` has work left for a file that has settled.
     func awaitsEditCheck(_ file: TrackedFile) -> Bool {
-        Self.needsDigest(file) || file.isBackup && self.configuration.rotates == nil
+        Self.unhashedCount(of: file) > 0 || file.isBackup && self.configuration.rotates == nil
     }
 
     /// Returns the error for a new file that would repeat records of the file which it has replaced.
@@ -78,12 +92,8 @@ extension FileTracker {
                 || sample.kind == .plain && Self.contains(old.record.anchor, in: file, disk)
         }
         guard isRepeated else { return nil }
-        let message =
-            "cannot follow '\(file.path)': it was rewritten, and \(sample.kind == .typed ? "may repeat" : "repeats") records "
-            + "that were already read; restore the file and append the correction, start the job again without its "
-            + "output, or set :rotates true (rotates in SQL) to read the whole file again"
-        // A materialized view answers this fault with a rebuild.
-        return ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
+        let effect: String = sample.kind == .typed ? "may repeat" : "repeats"
+        return .corrected(file.path, "it was rewritten, and \(effect) records that were already read")
     }
 
     /// Returns whether a file has the last lines that were read in another place, as an export of recent rows does.
@@ -125,5 +135,20 @@ extension FileRecord {
             || [".tmp", ".done", ".processed"].contains(where: name.hasSuffix)
             || name.hasSuffix(".old") && name.split(separator: ".").contains("log")
         return !isRotated || name.hasSuffix("~")
+    }
+}
+
+extension ConnectorError {
+    /// Returns the error for a file whose records have changed after a stream has read them.
+    static func corrected(
+        _ path: String,
+        _ reason: String,
+        option: String = ":rotates true (rotates in SQL) to read the whole file again"
+    ) -> ConnectorError {
+        let message: String =
+            "cannot follow '\(path)': \(reason); restore the file and append the correction, start the job again "
+            + "without its output, or set \(option)"
+        // A materialized view answers this fault with a rebuild.
+        return ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
     }
 }

@@ -38,6 +38,9 @@ struct FileTracker: Sendable {
         let createsSplits: Bool
         var checksEdits = false
 
+        /// Whether the check includes a file that has grown in place, whose bytes must then be hashed again.
+        var checksAppends: Bool = false
+
         /// The paths that have changed since the last scan, if `matched` omits the other dormant files.
         var changedPaths: Set<String>?
 
@@ -53,8 +56,10 @@ struct FileTracker: Sendable {
         case damage(String)
         /// Reports a path that has new content, although its old content was not rotated.
         case replaced(String)
-        /// Reports a path whose existing content may have changed, and is not read again.
+        /// Reports a path whose existing content has changed, and is not read again.
         case edited(String)
+        /// Reports a path that was modified without growing, and whose content could not be compared.
+        case touched(String)
         case fail(ConnectorError)
     }
 
@@ -142,6 +147,9 @@ struct FileTracker: Sendable {
     var baseline: RotationBaseline?
     var scanCount = 0
 
+    /// The number of bytes that the current scan may still hash.
+    var hashBudget: Int64 = 0
+
     /// Whether this is the first scan of a stream that started without a checkpoint.
     var isFirstRun = false
     var effects: [Effect] = []
@@ -163,6 +171,7 @@ struct FileTracker: Sendable {
             self.examined.insert(index)
         case .scan(let scan):
             self.scanCount += 1
+            self.hashBudget = Self.hashedBytesLimit
             self.wakeFiles(scan)
             self.locateFiles(scan, disk)
             self.findSuccessors(scan, disk)
@@ -390,7 +399,7 @@ struct FileTracker: Sendable {
         self.files[index] = new
         self.awake.insert(index)
         self.move(index, to: file, scan, disk)
-        self.noteChange(of: index, from: old.record.stamp, disk)
+        self.noteChange(of: index, from: old, scan, disk)
     }
 
     mutating func watch(_ index: Int, _ scan: Scan) {

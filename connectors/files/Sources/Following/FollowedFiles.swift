@@ -66,9 +66,6 @@ final class FollowedFiles: Sendable {
         var advice: (@Sendable (String) -> Void)?
         var report: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
-
-        /// The last edit that was found before `report` was set.
-        var unreportedEdit: String?
     }
 
     private struct Scanner {
@@ -98,6 +95,7 @@ final class FollowedFiles: Sendable {
 
     /// Whether the stream continues if a file is removed before all of its known records have been read.
     let allowsPartial: Bool
+    private let declaresNoRotation: Bool
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
 
@@ -133,7 +131,7 @@ final class FollowedFiles: Sendable {
     ) {
         self.encoding = encoding
         self.typed = typed
-        self.allowsPartial = allowsPartial
+        (self.allowsPartial, self.declaresNoRotation) = (allowsPartial, rotates == false)
         self.clock = clock
         var limit = rlimit()
         let isKnown = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
@@ -232,23 +230,12 @@ final class FollowedFiles: Sendable {
         advice("every scan of '\(scanner.tracker.configuration.summary)' examines all its files, because \(failure)")
     }
 
-    func setReport(_ report: @escaping @Sendable (String) -> Void) {
-        let earlier = self.shared.withLock { shared in
-            shared.report = report
-            return shared.unreportedEdit.take()
-        }
-        if let earlier { report(earlier) }
-    }
+    func setReport(_ report: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.report = report } }
 
-    /// Passes edits to the view that reads the files, or logs them if there is none.
+    /// Passes edits to the view that reads the files.
     func report(edits: [String]) {
-        guard let last = edits.last else { return }
-        let report = self.shared.withLock { shared in
-            if shared.report == nil { shared.unreportedEdit = last }
-            return shared.report
-        }
-        guard let report else { return self.warn(edits) }
-        for edit in edits { report(edit) }
+        let report: (@Sendable (String) -> Void)? = self.shared.withLock { $0.report }
+        for edit in edits { report?(edit) }
     }
 
     /// The most recent warning that could not be logged.
@@ -299,8 +286,8 @@ final class FollowedFiles: Sendable {
         let isAudit = scanner.search.isAudit(now: now)
         var scan = try scanner.search.scan(now: now, wallTime: self.clock.wallTime(), createsSplits: createsSplits)
         let listedAt = self.clock.now()
-        scan.checksEdits =
-            self.shared.withLock { $0.report != nil } || createsSplits && scanner.tracker.configuration.rotates == false
+        let isOfView: Bool = self.reportsEdits
+        (scan.checksEdits, scan.checksAppends) = (isOfView || scanner.tracker.configuration.rotates != true, isOfView)
         disk = DiskInspector(held: previous, encoding: self.encoding, tree: scanner.search.tree, isTyped: isTyped)
         var held: [FileID: SharedFile] = [:]
         var (warnings, edits): ([String], [String]) = ([], [])
@@ -311,17 +298,25 @@ final class FollowedFiles: Sendable {
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .damage(let text) where !self.allowsPartial: failure = failure ?? .unaccepted(text)
             case .warn(let text), .damage(let text): warnings.append(text)
-            case .replaced(let path):
+            case .replaced(let path) where isOfView:
                 edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
-            case .edited(let path) where isTyped:
+            case .replaced(let path):
+                let reason: String = "it was rewritten, although the source declares that its files do not rotate"
+                if self.declaresNoRotation { failure = failure ?? .corrected(path, reason) }
+            case .touched(let path) where isTyped:
                 if createsSplits { warnings.append("'\(path)' was modified, but is not read again") }
-            case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
+            case .edited(let path) where isOfView, .touched(let path) where isOfView:
+                edits.append("'\(path)' was modified, but only appended rows are read")
+            case .edited(let path) where !self.allowsPartial:
+                let option: String = ":allow-partial true (allow_partial in SQL) to ignore the edit"
+                failure = failure ?? .corrected(path, "a line that was already read has been edited", option: option)
+            case .edited, .touched: break
             case .fail(let error): failure = failure ?? error
             }
         }
         self.warn(warnings)
         self.logFallback(of: &scanner)
-        if scan.checksEdits { self.report(edits: edits) }
+        self.report(edits: edits)
         if !scanner.tracker.dormant.isEmpty {
             scanner.search.polled = Set(scan.matched.filter { !scanner.tracker.isDormant($0) }.map(\.path))
         }

@@ -248,9 +248,14 @@ final class RecordCutter {
         // A single column may contain separators inside quotes.
         guard isTitle && !head.contains(UInt8(ascii: "\"")) || first.starts(with: Array("sep=".utf8)) else { return }
         let text = String(decoding: first.prefix(Self.titleBytes), as: UTF8.self)
-        let message =
-            "cannot follow '\(resource)': the line '\(text.filter { !$0.isNewline })' precedes the column names; a "
-            + "followed CSV file must start with its header, so remove the lines above it"
+        let line: String = text.filter { !$0.isNewline }
+        let hasOther: Bool = isTitle && ";\t|".utf8.contains { other in lines.allSatisfy { $0.contains(other) } }
+        let problem: String =
+            hasOther
+            ? "its header '\(line)' has another separator than the source; set :separator (delim in SQL)"
+            : "the line '\(line)' precedes the column names; a followed CSV file must start with its header, so remove "
+                + "the lines above it"
+        let message: String = "cannot follow '\(resource)': \(problem)"
         throw ConnectorError(.user, retry: .never, message)
     }
 

@@ -63,9 +63,8 @@ struct TrackedFile: Sendable {
     /// Whether the content has moved to a backup, and a new file at its old path remains to be reported.
     var isBackup = false
 
-    /// Whether the file was modified without growing, and there was no `digest` of its whole content to compare.
+    /// Whether the file was modified without growing, and ``FileRecord/body`` did not cover all of it.
     var mayBeEdited = false
-    var digest: ByteDigest?
 
     /// Whether the split is assigned to a reader in this process.
     ///
