@@ -54,6 +54,21 @@ class AmbiguousFiles(WithCommands):
 
             self.assert_refused(done, option)
 
+    def test_numbers_with_a_plus_sign_are_not_ordered_as_text(self):
+        self.write("in.csv", "change,phone\n+9,+4930123456\n+10,+4712345678\n-3,+15551234567\n")
+
+        self.assertIn("has a plus sign", self.command("sql", "SELECT max(change) FROM 'in.csv'").stderr)
+        self.assert_silent(self.command("sql", "--format", "csv", "SELECT min(phone) AS p FROM 'in.csv'"), ["p", "+15551234567"])
+
+    def test_a_followed_file_in_another_spelling_names_the_option(self):
+        for cell, kind, option in [('"1,50"', "DOUBLE", "decimal_separator"), ("15.03.2024", "DATE", "dateformat")]:
+            self.write("in.csv", f"k,v\na,{cell}\n")
+
+            done = self.command("sql", "--format", "json",
+                                f"CREATE TABLE t (k TEXT, v {kind}) WITH (path = 'in.csv', follow = true); FROM t")
+
+            self.assert_refused(done, option)
+
     def test_a_csv_sink_without_a_header_refuses_a_new_field(self):
         self.write("maps.jsonl", '{"a": 1}\n{"a": 2, "b": 3}\n')
         job = self.write("job.fl", """(define-dataflow copy (source s (distributed-files "maps.jsonl" :format 'json))

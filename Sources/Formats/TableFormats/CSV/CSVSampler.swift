@@ -121,7 +121,7 @@ struct CSVSampler {
                 self.schema.inference.unordered.insert(name.lowercased())
             }
             var reason: String = doubt ?? self.texts[index].reason(about: name, isJSON: false)
-            if case .outliers(let cell, .prefix, _, _, _) = inferred.columns[column.key]?.doubt {
+            if dates == nil, case .outliers(let cell, .prefix, _, _, _) = numbers {
                 reason =
                     "the column '\(name)' is read as text, because '\(cell.text)' has a leading zero or a plus sign"
             }

@@ -98,7 +98,9 @@ package final class TextRecordDecoder {
             let cells = self.cells.cells(position, rows: nil)
             let (values, invalidRows) = try self.converters[position].convert(cells)
             for row in invalidRows {
-                let reason = column.problem(with: cells.texts.bytes(at: row))
+                let text: Bytes = cells.texts.bytes(at: row)
+                let option: String = column.spellingOption(for: text, self.options).map { " (\($0))" } ?? ""
+                let reason: String = column.problem(with: text) + option
                 malformed.append(MalformedRecord(Int(records.rows[row]), reason))
             }
             if position < self.outputCount { columns.append(values) }
@@ -110,6 +112,20 @@ package final class TextRecordDecoder {
 extension TextColumn {
     func checkIsUnambiguous() throws(QueryError) {
         if let refusal = self.refusal { throw QueryError("ambiguous-input", refusal) }
+    }
+
+    /// Returns the advice for an invalid cell that may be a number or a date in another spelling.
+    func spellingOption(for text: Bytes, _ options: CellOptions) -> String? {
+        let type: SQLType = self.field.type
+        guard text.count > 0, text.isDigit(at: text.count - 1) else { return nil }
+        let marks: [UInt8] = text.array.filter { !(0x30...0x39).contains($0) }
+        if type.isNumeric, options.isLoose, marks.contains(UInt8(ascii: ",")) {
+            return "set decimal_separator if its comma belongs to the number"
+        }
+        guard !text.startsWithDate, marks.count(where: "./".utf8.contains) >= 2 else { return nil }
+        if type == .date { return "set dateformat for another spelling, as in '%d.%m.%Y'" }
+        guard type == .timestamp || type == .timestamptz else { return nil }
+        return "set timestampformat for another spelling, as in '%d.%m.%Y %H:%M'"
     }
 
     /// Returns the reason why a cell is invalid.

@@ -5,12 +5,16 @@ struct UnorderedForms {
     /// The maximum length of such a cell.
     private static let bytesLimit: Int = 40
 
+    /// The maximum length of a number with a plus sign, above which it is taken for a telephone number.
+    private static let signedBytesLimit: Int = 7
+
     private static let units: [[UInt8]] = ["%", "$", "€", "£", "¥"].map { (unit: String) in Array(unit.utf8) }
 
     private var counts: (zoned: Int, local: Int, clock: Int, amount: Int) = (0, 0, 0, 0)
-    private var examples: (nanoseconds: String?, shortHour: String?, amount: String?)
+    private var examples: (nanoseconds: String?, shortHour: String?, amount: String?, signed: String?)
+    private var numberCount: Int = 0
 
-    var hasAny: Bool { self.counts != (0, 0, 0, 0) }
+    var hasAny: Bool { self.counts != (0, 0, 0, 0) || self.examples.signed != nil }
 
     /// Examines a cell, which is not empty.
     mutating func add(_ text: Columns.Bytes) {
@@ -33,6 +37,11 @@ struct UnorderedForms {
         } else if Self.units.contains(where: { Self.isAmount(text, of: $0) }) {
             self.counts.amount += 1
             if self.examples.amount == nil { self.examples.amount = text.excerpt }
+        } else if text.isDigit(at: text.count - 1), Self.hasDigits(text, in: 0..<text.count, or: "+-.,") {
+            self.numberCount += 1
+            if self.examples.signed == nil, text[0] == UInt8(ascii: "+"), text.count <= Self.signedBytesLimit {
+                self.examples.signed = text.excerpt
+            }
         }
     }
 
@@ -49,6 +58,9 @@ struct UnorderedForms {
         }
         if 2 * self.counts.clock > count, let cell = self.examples.shortHour {
             return "'\(cell)' could be a time of day or a duration; cast it, as in \(name)::TIME"
+        }
+        if 2 * self.numberCount > count, let cell = self.examples.signed {
+            return "'\(cell)' has a plus sign; to read numbers, set types => {'\(name)': 'DOUBLE'}"
         }
         guard 2 * self.counts.amount > count, let cell = self.examples.amount else { return nil }
         return "'\(cell)' has a unit; remove that with replace, and cast the rest to a number"
