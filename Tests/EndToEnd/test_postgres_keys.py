@@ -92,7 +92,13 @@ class OtherTypes(Base):
                    "SELECT count(*) FROM s x JOIN s y ON x.e < y.e", "SELECT count(DISTINCT c), count(c), count(m) FROM s",
                    "SELECT id FROM s WHERE c = 'ADA' OR c IN ('bob') ORDER BY c, id", "SELECT count(*) FROM s x JOIN s y ON x.c = y.c",
                    "SELECT count(*) FROM s WHERE c::text = 'ada' OR c ILIKE 'b%'", "SELECT max(length(c)), max(upper(c)) FROM s",
-                   "SELECT count(*) FROM s GROUP BY n ORDER BY 1", "SELECT count(*) FROM s x JOIN s y ON x.n = y.n"]
+                   "SELECT min(id) FROM s GROUP BY e ORDER BY e",
+                   "SELECT count(*) FROM s GROUP BY n ORDER BY 1", "SELECT count(*) FROM s x JOIN s y ON x.n = y.n",
+                   "SELECT lower(c), count(*) FROM s WHERE id < 4 GROUP BY c HAVING c <> 'X' ORDER BY c",
+                   "SELECT count(*) FROM (SELECT DISTINCT c, n FROM s) d", "SELECT count(*) FROM (SELECT c FROM s UNION SELECT c FROM s) u",
+                   "SELECT count(DISTINCT c) FROM (SELECT c FROM s UNION ALL SELECT c FROM s) u",
+                   "SELECT id, count(*) OVER (PARTITION BY c), coalesce(c, '-'), split_part(c, '@', 1) FROM s ORDER BY id",
+                   "SELECT count(*) FROM s WHERE coalesce(c, 'bob') = 'BOB'", "SELECT string_agg(c, '-' ORDER BY id) FROM s"]
         expected = [row.replace("|", ",") for query in queries for row in pg.sql(query)]
         for declared, extra in (table("s"), []), (table("s", "id INT, e TEXT, c TEXT, n TEXT, m TEXT"), ["--workers", "2"]):
             job = self.start(declared + "".join(f"COPY ({query}) TO '-' (FORMAT csv, HEADER false);" for query in queries), *extra,
@@ -101,7 +107,8 @@ class OtherTypes(Base):
             self.assertNotIn("warning", job.log())
 
     def test_a_use_that_would_have_the_rules_of_text_is_refused(self):
-        for query, advice in (("FROM s ORDER BY m", "write m::TEXT"), ("SELECT count(*) FROM s GROUP BY c", "write lower(c)"),
+        for query, advice in (("FROM s ORDER BY m", "write m::TEXT"), ("SELECT split_part(c, 'a', 1) FROM s", "write lower(c)"),
+                              ("SELECT max(coalesce(c, '')) FROM s", "write lower(c)"), ("FROM s GROUP BY ROLLUP (id, e, c, n, m, a)", "text"),
                               ("FROM s WHERE n = '10.0.0.1/32'", "write n::TEXT"), ("FROM s WHERE e > 'top'", "not a label"),
                               ("SELECT a[1] = '10.0.0.1/32' FROM s", "cast the array")):
             with self.subTest(query):

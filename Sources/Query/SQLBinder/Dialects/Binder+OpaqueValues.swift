@@ -7,14 +7,16 @@ extension Binder {
     func checkOpaqueValues(in plan: LogicalPlan) {
         var search = OpaqueSearch()
         search.visit(plan)
-        guard let use = search.uses.first, let id = use.columnID else { return }
+        guard let use = search.uses.first, let id = use.columnIDs.filter({ search.columns[$0] != nil }).min() else {
+            return
+        }
         let name = self.context.identifiers.names[id]
         let message = "'\(name)' would be processed as text here, although its type in PostgreSQL has its own rules"
         let help =
             use.type.isNested
             ? "cast the array to text[] in the table's option query, to use the text of its elements"
             : search.columns[id] == .caseless
-                ? "write lower(\(name)) to ignore case as citext does, or \(name)::TEXT to distinguish it"
+                ? "write lower(\(name)) or ILIKE to ignore case as citext does, or \(name)::TEXT to distinguish it"
                 : "write \(name)::TEXT to use its text, or convert it in the table's option query"
         self.doubt(QueryError("text-semantics", message, help: help, at: use.range))
     }
@@ -28,15 +30,38 @@ private struct OpaqueSearch {
         "trim", "ltrim", "rtrim", "md5", "ilike",
     ]
 
+    /// The functions that search `citext` without regard to case, which matters only if they search for a letter.
+    private static let searches: Set<String> = ["split_part", "strpos", "replace", "like"]
+
     var columns: [Int: TextRules] = [:]
     var sharedPlans: Set<Int> = []
     var uses: [Expression] = []
 
-    private func rules(of value: Expression) -> TextRules? { value.columnID.flatMap { self.columns[$0] } }
+    /// Returns the rules of an opaque column, or of a choice among such columns.
+    private func rules(of value: Expression) -> TextRules? {
+        if let id = value.columnID { return self.columns[id] }
+        guard [.coalesce, .conditional].contains(value.kind), case .opaque(let rules) = value.modifier else {
+            return nil
+        }
+        return rules
+    }
+
+    /// Examines a value that may be opaque.
+    private mutating func pass(_ value: Expression) {
+        guard self.rules(of: value) != nil else { return self.use(value) }
+        for argument in value.arguments { self.pass(argument) }
+    }
+
+    private static func ignoresCase(_ value: Expression) -> Bool {
+        guard case .call(let name) = value.kind else { return false }
+        guard Self.searches.contains(name) else { return Self.plainFunctions.contains(name) }
+        return value.arguments.dropFirst().first?.stringValue?.contains(where: \.isCased) == false
+    }
 
     private mutating func copy(_ values: [Expression], to outputs: [PlanColumn]) {
         for (value, output) in zip(values, outputs) {
-            if let rules = self.rules(of: value) { self.columns[output.id] = rules } else { self.use(value) }
+            self.pass(value)
+            if let rules = self.rules(of: value) { self.columns[output.id] = rules }
         }
     }
 
@@ -47,11 +72,11 @@ private struct OpaqueSearch {
         let isEquality: Bool =
             [.compare(.equal), .compare(.notEqual)].contains(value.kind)
             && value.arguments.allSatisfy { self.rules(of: $0) == .canonical }
-        let isPlain: Bool = if case .call(let name) = value.kind { Self.plainFunctions.contains(name) } else { false }
+        let isPlain: Bool = Self.ignoresCase(value)
         for argument in value.arguments {
             let isExact: Bool =
                 isConversion || isEquality || value.kind == .isNull || isPlain && self.rules(of: argument) == .caseless
-            if argument.columnID == nil || !isExact { self.use(argument) }
+            if isExact { self.pass(argument) } else { self.use(argument) }
         }
     }
 
@@ -60,9 +85,11 @@ private struct OpaqueSearch {
             if self.rules(of: key) == .canonical { self.copy([key], to: [output]) } else { self.use(key) }
         }
         for call in calls {
-            for value in call.expressions {
-                let rules: TextRules? = call.function == "count" ? self.rules(of: value) : nil
-                if rules == nil || call.isDistinct && rules != .canonical { self.use(value) }
+            for key in call.order.map(\.expression) + [call.filter].compactMap(\.self) { self.use(key) }
+            for value in call.arguments {
+                let rules: TextRules? = self.rules(of: value)
+                let isExact: Bool = call.function == "count" || call.function == "string_agg" && rules == .caseless
+                if isExact, !call.isDistinct || rules == .canonical { self.pass(value) } else { self.use(value) }
             }
         }
     }

@@ -1,5 +1,6 @@
 internal import Columns
 internal import Expressions
+internal import QueryPlan
 
 /// The comparison of enums and `citext`, whose values are processed as text but have other rules in their database.
 extension Binder {
@@ -60,6 +61,31 @@ extension Binder {
             return arguments
         }
         return try self.comparisonKeys(arguments, isOrdering: true, at: range)
+    }
+
+    /// Returns the value by which rows are partitioned, which for `citext` is its lower case.
+    func partitionKey(_ value: Expression) -> Expression {
+        guard value.type == .text, value.modifier == .opaque(.caseless), self.usesGeneration(8) else { return value }
+        return (try? Expression.makeCall("lower", [value], at: value.range)) ?? value
+    }
+
+    /// Makes an aggregation ignore the case of `citext` keys, whose columns move to the end and have the least spelling.
+    func groupingCaseless(_ plan: LogicalPlan) -> LogicalPlan {
+        guard case .aggregate(let written, var calls) = plan.operation else { return plan }
+        let keys: [Expression] = written.map(self.partitionKey)
+        var result: LogicalPlan = plan
+        for position in keys.indices where keys[position] != written[position] {
+            guard let text = try? Expression.makeCall("||", [written[position], .literal(.text(""), .text)]) else {
+                return plan
+            }
+            calls.append(AggregateCall("min", [text], type: .text))
+            var spelling: PlanColumn = plan.columns[position]
+            spelling.details.modifier = .opaque(.caseless)
+            result.columns[position] = self.makeColumn("key", .text)
+            result.columns.append(spelling)
+        }
+        result.operation = .aggregate(keys: keys, calls: calls)
+        return result
     }
 
     /// Returns the position of a label, which keeps the modifier so that the label can be recovered.

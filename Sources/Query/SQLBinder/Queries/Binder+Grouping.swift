@@ -164,8 +164,13 @@ extension Binder {
     ) throws(QueryError) -> LogicalPlan {
         let calls = scope.aggregates.map(\.call)
         let input = scope.prepare(input, for: grouping.keys + calls.flatMap(\.expressions))
-        let keyColumns = grouping.keys.map {
-            self.makeColumn(self.keyName($0, scope), $0.type, TypeDetails(nested: $0.details.nested))
+        let keyColumns: [PlanColumn] = grouping.keys.map {
+            let modifier: TypeModifier? = $0.modifier?.textRules == nil ? nil : $0.modifier
+            return self.makeColumn(
+                self.keyName($0, scope),
+                $0.type,
+                TypeDetails(modifier: modifier, nested: $0.details.nested)
+            )
         }
         let rewriter = GroupRewriter(self, scope, grouping: grouping, keyColumns: keyColumns)
         var plan: LogicalPlan

@@ -358,13 +358,18 @@ extension Binder {
 
     func distinct(_ plan: LogicalPlan) -> LogicalPlan {
         let operation = LogicalPlan.Operation.aggregate(keys: plan.columns.map(\.expression), calls: [])
-        return LogicalPlan(operation, [plan], columns: plan.columns.map(self.makeCopy))
+        let columns: [PlanColumn] = plan.columns.map(self.makeCopy)
+        return self.groupingCaseless(LogicalPlan(operation, [plan], columns: columns)).selecting(columns)
     }
 
     /// Returns the plan with an extra column that holds each row's number within its partition.
     func numbered(_ plan: LogicalPlan, partition: [Expression], order: [SortKey]) -> LogicalPlan {
         let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
-        let specification = WindowSpecification(partition: partition, order: order, calls: [call])
+        let specification = WindowSpecification(
+            partition: partition.map(self.partitionKey),
+            order: order,
+            calls: [call]
+        )
         return LogicalPlan(
             .window(specification),
             [plan],

@@ -89,7 +89,7 @@ extension Binder {
             throw QueryError("misplaced-window", message, help: "use WHERE or HAVING", at: qualify.range)
         }
         if grouping != nil || late.having != nil || scope.aggregateUses > 0 {
-            plan = try self.aggregate(plan, by: grouping ?? Grouping(), &late, scope)
+            plan = self.groupingCaseless(try self.aggregate(plan, by: grouping ?? Grouping(), &late, scope))
             let written = scope.items.first(where: \.hasAggregate)?.syntax?.range
             plan.range = self.substituteRange ?? written ?? grouping?.keys.first?.range
         }

@@ -25,6 +25,7 @@ extension Binder {
         values = try Expression.unify(values, at: range)
         guard let type = values.first?.type else { return TypeDetails() }
         var details = self.details(of: type, modifier)
+        if modifier?.mark == .opaque, type == .text, self.usesGeneration(8) { details.modifier = modifier }
         (details.nested, details.origin) = (type == .json ? self.commonShape(of: values) : nil, origin)
         return details
     }
@@ -48,7 +49,9 @@ extension Binder {
         }
         let modifiers = Set(values.lazy.filter { !$0.isUntyped && !$0.isAbsent }.map(\.modifier))
         let marks = Set(modifiers.map { $0?.mark })
-        guard marks == [.uuid] || marks == [.padded] && self.dialect == .postgres else { return nil }
+        guard marks == [.uuid] || marks == [.opaque] || marks == [.padded] && self.dialect == .postgres else {
+            return nil
+        }
         return modifiers.count == 1 ? modifiers[modifiers.startIndex] : TypeModifier(mark: marks[marks.startIndex])
     }
 

@@ -69,7 +69,7 @@ extension Binder {
         bound.ignoresNulls = call.ignoresNulls
         try self.checkModifiers(of: bound, call, at: syntax.range)
         var partition: [Expression] = []
-        for key in window.partition { partition.append(try self.clauseExpression(key, scope)) }
+        for key in window.partition { partition.append(self.partitionKey(try self.clauseExpression(key, scope))) }
         var order = try self.sortKeys(window.order, at: syntax.range, scope)
         if let frame = window.frame { try self.setFrame(frame, of: &bound, order: &order, scope) }
         try self.lowerDistinct(&bound, partition: partition, order: &order, syntax, scope)
