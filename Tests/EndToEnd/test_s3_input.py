@@ -332,6 +332,24 @@ class S3InputStreams(WithBucket):
             self.wait_for([0, 1])
         self.assertEqual([request.path for request in self.reads()], ["/followed-objects/in/b"])
 
+    def test_a_released_fingerprint_identifies_a_longer_object(self):
+        self.bucket.name = "object-fingerprints"
+        self.bucket.server.request("PUT", "/object-fingerprints")
+        program, path = self.copying("in/", "follow = true").name, harness.ROOT / "Tests/Released/followed-objects/fingerprints.tar.xz"
+        if os.environ.get("WEIR_RECORD") == "object-fingerprints":
+            self.bucket.put("in/a.json", lines(range(300), 100))
+            with self.running(program):
+                self.wait_for(range(300))
+            with tarfile.open(path, "w:xz") as archive:
+                archive.add(self.folder, ".")
+            return
+        with tarfile.open(path) as archive:
+            archive.extractall(self.folder)
+        self.bucket.put("in/a.json", lines(range(302), 100))
+
+        with self.running(program):
+            self.wait_for(range(302))
+
     def test_a_resumed_stream_refuses_rewritten_input(self):
         def resume(keys, status=0):
             program = self.program(

@@ -1,4 +1,5 @@
 import CatalogCore
+import Columns
 import Foundation
 import JobsCore
 import Testing
@@ -71,6 +72,20 @@ struct ChangeGroupTests {
         try self.load("postponed-edit", ["a", "b"])
 
         #expect([self.isMixed("b"), self.isMixed("a")] == [true, false])
+    }
+
+    @Test mutating func `the stored rows of an unfinished deployment publish its earlier version`() throws {
+        try self.load("earlier-version", ["t", "low", "high"])
+
+        #expect(self.published == ["71965e6a0c505d9e8f2aaf157a9bf001", "9f3d66a5d31026e395cb18a4f5c3b0bc"])
+    }
+
+    @Test mutating func `a stored table keeps the rules of its database's types`() throws {
+        try self.load("earlier-version", ["s"])
+
+        let rules = self.state[.relation("s")]?.definition.fields.map(\.textRules)
+
+        #expect(rules == [.labels(["low", "high"]), .caseless, .canonical])
     }
 
     @Test mutating func `all layers are published with the last one`() throws {
