@@ -189,18 +189,27 @@ class Layers(WithTotals):
         self.assertCountEqual(self.sql.query("TABLE joined"), self.sql.query("SELECT r FROM tagged"))
         self.assertNotIn("allow_skew", str(self.sql.notices))
 
-    def test_a_job_that_reads_a_view_and_a_batch_view_of_it_is_warned_of_skew(self):
+    def test_a_job_that_joins_a_view_and_a_batch_view_of_it_needs_consent(self):
         self.run_all("CREATE MATERIALIZED VIEW above WITH (refresh = '1 h') AS FROM totals", "CREATE MATERIALIZED VIEW live AS FROM totals")
         sources = "".join(f'(source {name} (stored-table "{self.schema}.{name}")) (sink {name} (distributed-path "{self.folder}/{name}"))'
                           for name in ("totals", "above"))
-        for name, text, warns in [("two.sql", f"FROM {self.schema}.totals JOIN {self.schema}.above USING (k, s)", True),
-                                  ("two.fl", f"(define-dataflow two {sources})", True),
-                                  ("one.sql", f"FROM {self.schema}.above", False),
-                                  ("live.sql", f"FROM {self.schema}.totals JOIN {self.schema}.live USING (k, s)", False)]:
+        join = f"FROM {self.schema}.totals JOIN {self.schema}.above USING (k, s)"
+
+        self.assertIn("SET allow_skew", self.weir("submit", self.write("two.sql", join), check=False).stderr)
+
+        for name, text in [("two.sql", f"SET allow_skew = true; {join}"), ("two.fl", f"(define-dataflow two {sources})"),
+                           ("one.sql", f"FROM {self.schema}.above"), ("live.sql", join.replace(".above", ".live"))]:
             done = self.weir("submit", self.write(name, text))
             self.cancel(done.stdout.split()[0])
+            self.assertNotIn("transaction", done.stderr, name)
 
-            self.assertEqual("transaction in one before the other" in done.stderr, warns, name)
+    def test_a_batch_job_reads_the_present_rows_of_a_view(self):
+        path = self.folder / "copy.csv"
+        script = self.write("copy.sql", f"SET mode = 'batch'; COPY (SELECT s FROM {self.schema}.totals) TO '{path}'")
+
+        self.weir("submit", script, "--wait")
+
+        self.assertCountEqual(path.read_text().split()[1:], [s for (s,) in self.sql.query("SELECT s FROM totals")])
 
     def test_reads_warn_while_the_health_of_a_view_cannot_be_checked(self):
         def read():

@@ -89,7 +89,8 @@ extension RuntimeConfiguration {
             review.streams[stream.name] = stream.calls.identity(parameters: submission.runParameters)
         }
         review.warnings = found.streamWarnings.map(\.remark)
-        review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty || found.mayHaveUncheckedStream
+        review.definesStream =
+            submission.isStreamingSQL || !found.streams.isEmpty || found.mayHaveUncheckedStream || found.readsViews
         return review
     }
 

@@ -234,7 +234,7 @@ struct JobRoutes {
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
         let start = ContinuousClock.Instant.current
-        var found = try await review(program)
+        let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         // A job that is continued has been accepted before.
         if body.from == nil, let text = found.mistakes { throw Problem(.unprocessableContent, text) }
@@ -246,7 +246,7 @@ struct JobRoutes {
         guard program.savepoint.isEmpty || found.definesStream else {
             throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }
-        found.warnings += try await self.reviews.viewWarnings(about: program)
+        if body.from == nil { try await self.reviews.checkViews(of: program) }
         return Candidate(program: program, review: found, directory: body.directory)
     }
 

@@ -11,14 +11,18 @@ import ProgramRuntime
 internal import QueryExecution
 
 extension ProgramReviews {
-    /// Returns the warnings about the views that have been copied into a program.
-    func viewWarnings(about program: JobSubmission) async throws -> [String] {
-        try await self.onThread {
+    /// Throws if the views that have been copied into a program cannot be read at a common version.
+    func checkViews(of program: JobSubmission) async throws {
+        let refusal: String? = try await self.onThread {
             let pinned = PinnedObjects(in: program.source)
-            guard !pinned.catalog.materializedViews.isEmpty, let catalog = try? self.catalog.cached() else { return [] }
+            guard !pinned.catalog.materializedViews.isEmpty, let catalog = try? self.catalog.cached() else {
+                return nil
+            }
             let connectors = self.runtime.connectors(program.runParameters)
-            return [SubmittedSource.skewWarning(about: pinned, in: catalog, connectors: connectors)].compactMap(\.self)
+            let source = SubmittedSource(SourceFile(name: program.name, bytes: program.source), isSQL: program.isSQL)
+            return source.skewRefusal(about: pinned, in: catalog, connectors: connectors)
         }
+        if let refusal { throw Problem(.unprocessableContent, refusal) }
     }
 
     /// Returns the source of a program with copies of the stored objects that it uses.

@@ -76,6 +76,12 @@ package struct StatementOutline {
     /// Whether the statement can change the meaning of the definitions after it, without being one.
     package var separatesDefinitions: Bool { self.isSetting || ["drop", "alter"].contains(self.verb) }
 
+    /// Whether the statement lets later ones read related views at different versions.
+    var allowsSkew: Bool {
+        self.verb == "set" && self.operands.contains { ["allow_skew", "allow_stale"].contains($0) }
+            && !["false", "off"].contains(self.operands.last)
+    }
+
     package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }
 
     /// Whether the statement concerns a kind of object that only the stored catalog has.

@@ -159,6 +159,9 @@ package struct QueryFindings: Sendable {
     /// Whether the check ended early, and a remaining statement may read an unbounded table.
     package internal(set) var mayHaveUncheckedStream = false
 
+    /// Whether a batch query reads a materialized view, which only the worker process of a stream can load.
+    package internal(set) var readsViews: Bool = false
+
     /// The files that the checked statements read.
     package internal(set) var inputs: [FilePatterns] = []
 

@@ -66,7 +66,10 @@ final class StatementResolver: StatementComponent, TableResolver {
                 self.viewTables[view.key] = table
                 self.unsettled.append((view, table))
             }
-            return self.viewTables[view.key]
+            guard self.viewTables[view.key] == nil, self.output == nil else { return self.viewTables[view.key] }
+            // A check needs only the columns.
+            self.progress.findings.readsViews = true
+            return MemoryTable(view.name, view.definition.fields, [])
         }
         if self.followedViews[view.key] == nil {
             let feed = try self.options.viewFeeds?(view)

@@ -37,6 +37,7 @@ package struct SubmittedSource {
     private var names: MentionedNames
     private var calls: [TableCall] = []
     private var hasQuery = false
+    private var hasJoin: Bool = false
     private var hasEventTime = false
     private var bindsForm = false
 
@@ -70,6 +71,7 @@ package struct SubmittedSource {
             }
         }
         if words.contains("time") { self.hasEventTime = true }
+        if words.first == "join" { self.hasJoin = true }
         if words.first == "sql" { self.hasQuery = true }
         if words.first == "source", items.count == 3, case .list(let call) = items[2].kind, call.count == 2 {
             self.sources[call[0].range.start] = (words[1], items[0].range.start..<items[2].range.end)
@@ -123,12 +125,17 @@ package struct SubmittedSource {
         return bytes + PinnedObjects.lines(for: keys, in: catalog, isSQL: self.isSQL).utf8
     }
 
-    /// Returns a warning if a source with copied objects reads a view and another input whose versions hide a common origin.
-    package static func skewWarning(
+    /// Returns the refusal of a source that combines a view with another input whose versions hide a common origin.
+    package func skewRefusal(
         about pinned: PinnedObjects,
         in catalog: CatalogState,
         connectors: any ConnectorResolver
     ) -> String? {
+        let bytes: [UInt8] = self.source.bytes
+        let ranges: [Range<Int>] = self.isSQL ? QuerySession.statementRanges(in: bytes) : []
+        guard self.isSQL || self.hasQuery || self.hasJoin,
+            !ranges.contains(where: { StatementOutline(Array(bytes[$0])).allowsSkew })
+        else { return nil }
         let formats = StreamFormats(formats: FormatCatalog(connectors: connectors), connectors: connectors)
         let view = DeepStack.run {
             InputOrigins(
@@ -138,9 +145,11 @@ package struct SubmittedSource {
                 database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) }
             ).unversioned
         }
+        let advice: String =
+            self.isSQL ? "add SET allow_skew = true" : "combine them in a materialized view WITH (allow_skew = true)"
         return view.map {
             "the job names \($0.title) and another input that follow the same view or database, and can see a transaction "
-                + "in one before the other; if they must agree, combine them in a materialized view, and read only that"
+                + "in one before the other; to accept that, \(advice)"
         }
     }
 
