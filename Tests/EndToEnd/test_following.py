@@ -109,9 +109,17 @@ class Rotations(InDirectory):
 
         for _ in range(2):
             self.assertEqual(self.resume(stream(), code=1), [])
-            self.assertIn("has been edited", self.stderr)
+            self.assertIn("it was rewritten", self.stderr)
+        self.assertEqual(len(self.resume(stream('"logs/app.log" :follow true :rotates true'))), 2_000)
+
+    def test_an_unterminated_line_that_was_not_read_may_be_replaced(self):
+        self.append(text(0, 2_000) + b"torn")
+        self.resume(stream())
+
+        os.truncate(self.log, len(text(0, 2_000)))
         self.append(text(2_000, 2_001))
-        self.assertEqual(self.resume(stream('"logs/app.log" :follow true :allow-partial true')), entries(2_000, 2_001))
+
+        self.assertEqual(self.resume(stream()), entries(2_000, 2_001))
 
     def test_a_corrected_file_stops_the_stream_unless_it_is_declared_to_rotate(self):
         self.append(text(0, 9))

@@ -42,7 +42,7 @@ class FileDigests(harness.WithDirectory):
         done = subprocess.run([harness.WEIR, "run", "job.sql", *released.STATE, "--until-idle", "300ms"], cwd=path.parent,
                               capture_output=True, text=True, timeout=harness.WAIT_SECONDS, check=False)
 
-        self.assertIn("has been edited", done.stderr)
+        self.assertIn("it was rewritten", done.stderr)
 
 
 if __name__ == "__main__":

@@ -97,29 +97,60 @@ import Testing
         #expect(run.environment.replacements.count == (source.rotates ? 0 : 1))
     }
 
-    @Test(
-        arguments: [
-            ("y\n", "", false, 1), ("y\n", "z\n", false, 1), ("y\n", "", true, 1),
-            ("x\n", "", false, 0), ("x\n", "z\n", false, 0), ("x\n", "z\n", true, 0),
-            ("y\n", "z\n", true, 1), ("x\n", "", true, 0),
-        ],
-        [false, true]
-    )
-    func `an edit outside the fingerprint is reported`(
-        edit: (middle: String, end: String, restarts: Bool, count: Int),
+    @Test(arguments: [("", false), ("z\n", false), ("", true), ("z\n", true)], [false, true])
+    func `an edit outside the fingerprint stops the stream`(
+        edit: (end: String, restarts: Bool),
         replacesInode: Bool
     ) throws {
         let (path, line) = (self.directory.file("a.csv"), String(repeating: "a", count: 5_000) + "\n")
         try (line + "x\n" + line).write(toFile: path, atomically: false, encoding: .utf8)
-        try FileManager.default.setAttributes([.modificationDate: Date(timeIntervalSinceNow: -60)], ofItemAtPath: path)
         var run = FollowingRun(path)
         _ = try run.settle()
+        func save(_ middle: String, age: Double) throws {
+            try (line + middle + line + edit.end).write(toFile: path, atomically: replacesInode, encoding: .utf8)
+            let time = Date(timeIntervalSinceNow: -age)
+            try FileManager.default.setAttributes([.modificationDate: time], ofItemAtPath: path)
+            if edit.restarts { run = FollowingRun(path, from: run.checkpoint, in: run.environment) }
+            _ = try run.read(after: 600)
+        }
 
-        try (line + edit.middle + line + edit.end).write(toFile: path, atomically: replacesInode, encoding: .utf8)
-        if edit.restarts { run = FollowingRun(path, from: run.checkpoint, in: run.environment) }
+        try save("x\n", age: 60)
+        #expect(run.environment.replacements.isEmpty)
+
+        #expect(throws: ConnectorError.self) {
+            try save("y\n", age: 30)
+            _ = try run.settle()
+        }
+    }
+
+    @Test func `an edit with an append is found although the comparison is postponed`() throws {
+        let line = String(repeating: "a", count: 5_000) + "\n"
+        try self.directory.write(line + "x\n" + line, to: "a.csv")
+        let run = FollowingRun(self.directory.file("a.csv"))
+        _ = try run.settle()
+        try self.directory.write(line + "x\n" + line + "1\n", to: "a.csv")
+        _ = try run.read(after: 600)
+
+        try (line + "y\n" + line + "1\n2\n").write(
+            toFile: self.directory.file("a.csv"),
+            atomically: false,
+            encoding: .utf8
+        )
+
+        #expect(throws: ConnectorError.self) { try run.settle() }
+    }
+
+    @Test func `a longer copy may be written slowly in place`() throws {
+        let (path, line) = (self.directory.file("a.csv"), String(repeating: "a", count: 5_000) + "\n")
+        try (line + line).write(toFile: path, atomically: false, encoding: .utf8)
+        let run = FollowingRun(path)
         _ = try run.settle()
 
-        #expect(run.environment.replacements.count == edit.count)
+        try line.write(toFile: path, atomically: false, encoding: .utf8)
+        _ = try run.read(after: 600)
+        try (line + line + "z\n").write(toFile: path, atomically: false, encoding: .utf8)
+
+        #expect(try run.read(after: 600) == ["z"])
     }
 
     @Test func `files with the same inode number on two devices are different files`() {

@@ -130,7 +130,7 @@ struct ObjectSuccession {
         var head: [UInt8]?
         do throws(ConnectorError) {
             for old in candidates where old.hasEnded {
-                let isRelated: Bool = old.path.hasPrefix(object.path) || object.path.hasPrefix(old.path)
+                let isRelated: Bool = Self.areRelated(old, object)
                 // Without a fingerprint, only the names and the versions can show a rename.
                 var isSame: Bool = isRelated && (old.position == 0 || old.version == object.version)
                 if old.position > 0, let content = old.content {
@@ -147,6 +147,13 @@ struct ObjectSuccession {
         } catch {}
         self.outcome.isWaiting = true
         return true
+    }
+
+    /// Returns whether one path extends the other, or an unchanged log has been renumbered, as from `a.1` to `a.2`.
+    private static func areRelated(_ old: ObjectBookmark, _ new: ObjectBookmark) -> Bool {
+        if old.path.hasPrefix(new.path) || new.path.hasPrefix(old.path) { return true }
+        let (before, after): (RotatedName, RotatedName) = (RotatedName(old.path), RotatedName(new.path))
+        return old.version == new.version && before.origins.contains { after.derives(from: $0.name) }
     }
 
     /// Admits an object that does not continue the earlier one at its path.

@@ -18,7 +18,7 @@ struct ByteDigest: Hashable, Sendable {
     func matches(_ bytes: [UInt8]) -> Bool { ByteDigest(of: bytes, at: self.offset) == self }
 
     /// Returns the digest of this range together with the bytes that follow it.
-    func appending(_ bytes: [UInt8]) -> ByteDigest {
+    func appending(_ bytes: ArraySlice<UInt8>) -> ByteDigest {
         var hash = RunningHash(value: self.hash)
         for byte in bytes { hash.add(byte) }
         return ByteDigest(offset: self.offset, length: self.length + bytes.count, hash: hash.value)

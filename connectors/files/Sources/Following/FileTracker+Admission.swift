@@ -155,7 +155,9 @@ extension FileTracker {
             let home = log?.home ?? disk.target(of: file.path)
             // A worker may be the only process that has read the earlier file.
             if candidate.isMatched, let error = self.correctionError(for: file, sample, home: home, disk) {
-                return self.effects.append(.fail(error))
+                let isSettled: Bool = self.scanCount == 1 || scan.now - entry.since >= Self.settleMilliseconds
+                if isSettled || !self.mayBecomeCopy(file, home: home, disk) { self.effects.append(.fail(error)) }
+                return
             }
             entry.isDecided = true
             guard isLog || candidate.isMatched else { return }

@@ -31,6 +31,6 @@ extension FileTracker {
         let isPreallocated = file.record.kind == .plain && file.readableLength < file.record.stamp.size
         return file.state == .present && scan.now - (file.changedAt ?? scan.now) >= Self.settleMilliseconds
             && !isPreallocated && !file.isActiveAfterRotation && !(scan.checksEdits && self.awaitsEditCheck(file))
-            && (file.succeededAt == nil || file.isSuperseded)
+            && !file.awaitsComparison && !self.awaitsHash(file, scan) && (file.succeededAt == nil || file.isSuperseded)
     }
 }

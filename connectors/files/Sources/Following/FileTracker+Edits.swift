@@ -3,74 +3,47 @@ internal import CoreTypes
 
 /// The detection of edits, which matter because a stream cannot retract the rows of a file.
 extension FileTracker {
-    /// The number of a file's first bytes that are hashed, which is also the number of bytes that one scan may hash.
-    static let hashedBytesLimit: Int64 = 4 << 20
-
-    /// Checks whether a file has changed between its head and its anchor, both of which still match.
-    mutating func noteChange(of index: Int, from old: TrackedFile, _ scan: Scan, _ disk: some FileInspector) {
+    /// Notes whether a file may have changed in a place that none of its digests covers.
+    mutating func noteChange(of index: Int, from old: FileRecord) {
         let record: FileRecord = self.files[index].record
-        guard let file = self.files[index].file, file.stamp != old.record.stamp else { return }
+        guard record.stamp != old.stamp else { return }
         guard record.kind != .typed else {
             // A run may end before the file has settled, and the next one would not see the change.
             if !record.signature.isKnown, record.anchor?.offset ?? 0 > record.head.end {
-                self.effects.append(.touched(record.path))
+                self.effects.append(.edited(record.path))
             }
             return
         }
         // A truncation leaves a hole at the start, and a rotation copies or compresses the content.
-        let isInPlace: Bool =
-            scan.checksEdits && record.isAtHome && record.kind != .compressed && record.head.offset == 0
-        let hasGrown: Bool = file.stamp.size != old.record.stamp.size || record.length > old.record.length
+        let isInPlace: Bool = record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        if !isInPlace { (self.files[index].record.body, self.files[index].hashedLength) = (nil, 0) }
         self.files[index].mayBeEdited =
-            isInPlace && !hasGrown && old.record.length > record.body?.end ?? 0 && file.stamp.size > record.head.end
-        guard isInPlace, let body = record.body else { return self.files[index].record.body = nil }
-        if hasGrown, old.isReadable, record.inode == old.record.inode {
-            let isQuiet: Bool = scan.now - (old.changedAt ?? scan.now) >= Self.settleMilliseconds
-            guard scan.checksAppends, isQuiet, body.end <= self.hashBudget else { return }
-            self.hashBudget -= body.end
-        }
-        guard let bytes = disk.bytes(of: file, at: 0, count: body.length), bytes.count == body.length,
-            !body.matches(bytes)
-        else { return }
-        (self.files[index].record.body, self.files[index].mayBeEdited) = (nil, false)
-        self.effects.append(.edited(record.path))
+            isInPlace && record.stamp.size == old.stamp.size && record.length == old.length
+            && record.anchor?.offset ?? record.stamp.size > (record.body ?? record.head).end
     }
 
-    /// Hashes the new content of files, and reports the doubtful changes of those that have settled.
-    mutating func checkEdits(_ scan: Scan, _ disk: some FileInspector) {
+    /// Reports the doubtful changes of the files that have settled.
+    mutating func checkEdits(_ scan: Scan) {
         for index in self.awake.sorted() where self.files[index].isReadable {
-            self.extendBody(of: index, disk)
             let tracked: TrackedFile = self.files[index]
             // An append sets the modification time before the size, and a rotation may use a temporary name.
             guard scan.now - (tracked.changedAt ?? scan.now) >= Self.settleMilliseconds else { continue }
             if tracked.isBackup { self.reportReplacement(of: index) }
             if tracked.mayBeEdited, self.configuration.rotates != true {
                 self.files[index].mayBeEdited = false
-                self.effects.append(.touched(tracked.record.path))
+                self.effects.append(.edited(tracked.record.path))
             }
         }
     }
 
-    private mutating func extendBody(of index: Int, _ disk: some FileInspector) {
-        let (tracked, count): (TrackedFile, Int64) = (self.files[index], Self.unhashedCount(of: self.files[index]))
-        let body: ByteDigest = tracked.record.body ?? ByteDigest(of: [], at: 0)
-        guard count > 0, count <= self.hashBudget, let file = tracked.file else { return }
-        self.hashBudget -= count
-        guard let bytes = disk.bytes(of: file, at: body.end, count: Int(count)), bytes.count == count else { return }
-        self.files[index].record.body = body.appending(bytes)
-    }
+    /// Returns whether ``checkEdits(_:)`` has work left for a file that has settled.
+    func awaitsEditCheck(_ file: TrackedFile) -> Bool { file.isBackup && self.configuration.rotates == nil }
 
-    private static func unhashedCount(of tracked: TrackedFile) -> Int64 {
-        let record: FileRecord = tracked.record
-        guard record.kind == .plain, record.head.offset == 0, record.isAtHome,
-            tracked.readableLength > ByteDigest.headLimit
-        else { return 0 }
-        return min(tracked.readableLength, self.hashedBytesLimit) - (record.body?.end ?? 0)
-    }
-
-    /// Returns whether ``checkEdits(_:_:)`` has work left for a file that has settled.
-    func awaitsEditCheck(_ file: TrackedFile) -> Bool {
-        Self.unhashedCount(of: file) > 0 || file.isBackup && self.configuration.rotates == nil
+    /// Returns whether a file is the start of the one that it has replaced, as while a longer copy is being written.
+    func mayBecomeCopy(_ file: DiskFile, home: String, _ disk: some FileInspector) -> Bool {
+        (self.generations[home] ?? []).suffix(Self.generationLimit).contains {
+            !self.files[$0].isReadable && self.files[$0].record.match(file, on: disk) == .shorter
+        }
     }
 
     /// Returns the error for a new file that would repeat records of the file which it has replaced.
@@ -140,14 +113,10 @@ extension FileRecord {
 
 extension ConnectorError {
     /// Returns the error for a file whose records have changed after a stream has read them.
-    static func corrected(
-        _ path: String,
-        _ reason: String,
-        option: String = ":rotates true (rotates in SQL) to read the whole file again"
-    ) -> ConnectorError {
+    static func corrected(_ path: String, _ reason: String) -> ConnectorError {
         let message: String =
             "cannot follow '\(path)': \(reason); restore the file and append the correction, start the job again "
-            + "without its output, or set \(option)"
+            + "without its output, or set :rotates true (rotates in SQL) to read the whole file again"
         // A materialized view answers this fault with a rebuild.
         return ConnectorError(.user, retry: .never, message).with(.needsSnapshot)
     }

@@ -38,9 +38,6 @@ struct FileTracker: Sendable {
         let createsSplits: Bool
         var checksEdits = false
 
-        /// Whether the check includes a file that has grown in place, whose bytes must then be hashed again.
-        var checksAppends: Bool = false
-
         /// The paths that have changed since the last scan, if `matched` omits the other dormant files.
         var changedPaths: Set<String>?
 
@@ -56,10 +53,8 @@ struct FileTracker: Sendable {
         case damage(String)
         /// Reports a path that has new content, although its old content was not rotated.
         case replaced(String)
-        /// Reports a path whose existing content has changed, and is not read again.
+        /// Reports a path whose existing content may have changed.
         case edited(String)
-        /// Reports a path that was modified without growing, and whose content could not be compared.
-        case touched(String)
         case fail(ConnectorError)
     }
 
@@ -176,7 +171,8 @@ struct FileTracker: Sendable {
             self.locateFiles(scan, disk)
             self.findSuccessors(scan, disk)
             self.admitFiles(scan, disk)
-            if scan.checksEdits { self.checkEdits(scan, disk) }
+            self.extendBodies(scan, disk)
+            if scan.checksEdits { self.checkEdits(scan) }
             self.expire(scan)
             self.supersedeFiles(scan, disk)
             self.holdFiles()
@@ -273,7 +269,7 @@ struct FileTracker: Sendable {
         // It is not worth decompressing a whole unchanged file just to verify its anchor.
         let checksAnchor = file.stamp != record.stamp || record.kind == .typed && file.id.inode != record.inode
         let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: checksAnchor)
-        guard match == .full else { return }
+        guard match == .full, !checksAnchor || !record.isEdited(in: file, on: disk) else { return }
         self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
     }
 
@@ -285,7 +281,9 @@ struct FileTracker: Sendable {
     ) {
         guard let previous = self.files[index].file else { return }
         let found = matched[previous.id].map { (file: $0, isUnlinked: false) } ?? self.find(index, previous.id, disk)
-        guard let (file, isUnlinked) = found else { return self.lose(index, scan) }
+        guard let (file, isUnlinked) = found, !self.findsEdit(of: index, in: file, scan, disk) else {
+            return self.lose(index, scan)
+        }
         if file.stamp != previous.stamp {
             // The sample is taken before the verification, so that a truncation between the two cannot go unnoticed.
             switch disk.inspect(file) {
@@ -399,7 +397,7 @@ struct FileTracker: Sendable {
         self.files[index] = new
         self.awake.insert(index)
         self.move(index, to: file, scan, disk)
-        self.noteChange(of: index, from: old, scan, disk)
+        self.noteChange(of: index, from: old.record)
     }
 
     mutating func watch(_ index: Int, _ scan: Scan) {

@@ -286,8 +286,7 @@ final class FollowedFiles: Sendable {
         let isAudit = scanner.search.isAudit(now: now)
         var scan = try scanner.search.scan(now: now, wallTime: self.clock.wallTime(), createsSplits: createsSplits)
         let listedAt = self.clock.now()
-        let isOfView: Bool = self.reportsEdits
-        (scan.checksEdits, scan.checksAppends) = (isOfView || scanner.tracker.configuration.rotates != true, isOfView)
+        scan.checksEdits = self.reportsEdits
         disk = DiskInspector(held: previous, encoding: self.encoding, tree: scanner.search.tree, isTyped: isTyped)
         var held: [FileID: SharedFile] = [:]
         var (warnings, edits): ([String], [String]) = ([], [])
@@ -298,19 +297,14 @@ final class FollowedFiles: Sendable {
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .damage(let text) where !self.allowsPartial: failure = failure ?? .unaccepted(text)
             case .warn(let text), .damage(let text): warnings.append(text)
-            case .replaced(let path) where isOfView:
+            case .replaced(let path) where scan.checksEdits:
                 edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
             case .replaced(let path):
                 let reason: String = "it was rewritten, although the source declares that its files do not rotate"
                 if self.declaresNoRotation { failure = failure ?? .corrected(path, reason) }
-            case .touched(let path) where isTyped:
+            case .edited(let path) where isTyped:
                 if createsSplits { warnings.append("'\(path)' was modified, but is not read again") }
-            case .edited(let path) where isOfView, .touched(let path) where isOfView:
-                edits.append("'\(path)' was modified, but only appended rows are read")
-            case .edited(let path) where !self.allowsPartial:
-                let option: String = ":allow-partial true (allow_partial in SQL) to ignore the edit"
-                failure = failure ?? .corrected(path, "a line that was already read has been edited", option: option)
-            case .edited, .touched: break
+            case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }
         }

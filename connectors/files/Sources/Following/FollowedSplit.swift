@@ -148,6 +148,8 @@ struct FollowedSplit {
         {
             bookmark.record.anchor = anchor
         }
+        // A line that has not been read may be repaired, as after an error.
+        if file.record.body?.end ?? 0 > progress.cursor.offset { bookmark.record.body = nil }
         bookmark.isDrained = isCurrent && self.completeStamp == file.record.stamp
         bookmark.isRetired = isCurrent && self.isRetired
         return bookmark.name

@@ -66,6 +66,13 @@ struct TrackedFile: Sendable {
     /// Whether the file was modified without growing, and ``FileRecord/body`` did not cover all of it.
     var mayBeEdited = false
 
+    /// The number of bytes that have been examined for ``FileRecord/body``, which omits an unterminated line.
+    var hashedLength: Int64 = 0
+
+    /// The time at which growth last caused a comparison with that digest, and whether the file has grown since.
+    var comparedAt: Int64?
+    var awaitsComparison: Bool = false
+
     /// Whether the split is assigned to a reader in this process.
     ///
     /// `drainedVersion` is the last version that the reader has read to the end.
