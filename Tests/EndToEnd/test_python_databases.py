@@ -66,6 +66,21 @@ class PythonMariaDB(Keys, python_tools.WithPython):
 
             self.assertEqual(self.rows(script + "SELECT f::INT, g, b, d, at FROM t"), ["1234567,0.1,49,0.35,09:30:00"])
 
+    def test_a_second_unique_index_fails_only_at_a_conflict(self):
+        self.server.query("CREATE TABLE users (id INT AUTO_INCREMENT PRIMARY KEY, email VARCHAR(9) UNIQUE)")
+        script = table("id INT PRIMARY KEY, email TEXT", self.drivers[0] | {"table": "users"})
+
+        self.rows(script + "INSERT INTO t VALUES (0, 'a'), (1, 'b'); INSERT INTO t VALUES (0, 'c')")
+
+        self.assertIn("would overwrite another row", self.error(script + "INSERT INTO t VALUES (2, 'b')"))
+        self.assertIn("Duplicate entry", self.error(script + "INSERT INTO t VALUES (0, 'b')"))
+        self.assertEqual(self.rows(script + "FROM t ORDER BY id"), ["0,c", "1,b"])
+
+    def test_a_number_is_not_written_as_the_position_of_a_label(self):
+        self.server.query("CREATE TABLE labels (e ENUM('0', '1'))")
+
+        self.assertIn("as a position", self.error(table("e INT", self.drivers[0] | {"table": "labels"}) + "INSERT INTO t VALUES (1)"))
+
     def test_a_stream_survives_a_failover(self):
         self.server.query("""CREATE TABLE t0 (n BIGINT); CREATE TABLE t1 (n BIGINT);
                              CREATE USER app@'127.0.0.1'; GRANT ALL ON shop.* TO app@'127.0.0.1'""")
@@ -116,3 +131,12 @@ class PythonPostgreSQL(Keys, python_tools.WithPython):
             script = table("d DOUBLE, u TEXT, j TEXT, b BYTEA", properties | {"table": "kinds"})
 
             self.assertEqual(self.rows(script + "SELECT d, u, j, b = 'x'::BYTEA FROM t"), [f"0.35,{uuid},[1],true"])
+
+
+class PythonSQLite(python_tools.WithPython):
+    def test_values_are_read_exactly(self):
+        query = "SELECT 1234567.89 AS a, ''09:30:00'' AS at UNION ALL SELECT ''n/a'', NULL -- mixed"
+        for driver, columns in ("sqlite3", "a TEXT, at TIME"), ("adbc_driver_sqlite", "a TEXT, at TEXT"):
+            script = table(columns, {"driver": driver, "uri": self.directory / "empty.db", "query": query})
+
+            self.assertEqual(self.rows(script + "FROM t"), ["1234567.89,09:30:00", "n/a,"])

@@ -132,6 +132,14 @@ class PythonSFTP(WithServer):
     test_a_link_has_the_content_of_its_target = WithServer.check_link
     test_a_file_is_replaced = WithServer.check_replacement
 
+    def test_a_replaced_file_keeps_its_permissions(self):
+        self.put("private.csv", "n\n1\n")
+        (self.served / "private.csv").chmod(0o600)
+
+        self.sql("COPY (SELECT 2 AS n) TO 'ROOT/private.csv' (OVERWRITE)")
+
+        self.assertEqual((self.served / "private.csv").stat().st_mode & 0o777, 0o600)
+
     def test_an_unknown_or_changed_host_key_is_refused(self):
         host = (self.served.parent / "known_hosts").read_text().split()[0]
         other = python_tools.python("import paramiko; key = paramiko.ECDSAKey.generate(); print(key.get_name(), key.get_base64())")
@@ -193,6 +201,14 @@ class PythonGrowingFiles(WithServer):
             self.rename("a.csv.part", "a.csv")
             self.wait_for(1, 20, 30, 40)
         self.assertNotIn("warning", self.errors)
+
+    def test_a_short_log_is_read_once_through_several_rotations(self):
+        for number in 1, 2, 3:
+            for old in range(number - 2, -1, -1):
+                self.rename(f"a.log.{old}".removesuffix(".0"), f"a.log.{old + 1}")
+            self.put("a.log", f"n\n{10**number}\n")
+            with self.running():
+                self.wait_for(*[10, 100, 1000][:number])
 
     def test_a_compressed_upload_is_read_when_it_is_valid(self):
         content = gzip.compress(b"n\n1\n2\n")

@@ -43,8 +43,9 @@ class Connection:
         with self.classifying():
             self.connection = self.driver.connect(*arguments, **typed(properties, self.driver.connect))
         if self.dialect == "mysql":
-            # Otherwise the server may cut a value that does not fit, and shift times by its zone.
-            self.execute("SET time_zone = '+00:00', sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES')")
+            # Otherwise the server may cut a value that does not fit, replace 0 with a generated key, and shift times by its zone.
+            modes = "STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO"
+            self.execute(f"SET time_zone = '+00:00', sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), '{modes}')")
         elif self.dialect == "postgres":
             self.execute("SET TIME ZONE 'UTC'")
             self.commit()

@@ -18,6 +18,8 @@ PRINTED = (uuid.UUID, ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IP
 
 
 def time_of_day(value: Any) -> Any:
+    if isinstance(value, str):
+        return datetime.time.fromisoformat(value)
     is_time = isinstance(value, datetime.timedelta) and datetime.timedelta() <= value < datetime.timedelta(days=1)
     return (datetime.datetime.min + value).time() if is_time else value
 
@@ -48,6 +50,8 @@ def fetched_column(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
         values = list(map(time_of_day, values))
     elif own is int and pa.types.is_decimal(kind):
         values = [None if value is None else decimal.Decimal(value) for value in values]
+    elif own is int and kind == pa.string():
+        values = [None if value is None else str(value) for value in values]
     elif own is bytes and pa.types.is_boolean(kind):
         values = [None if value is None else any(value) for value in values]
     elif kind == pa.string() and issubclass(own, (dict, list, *PRINTED)):

@@ -125,6 +125,8 @@ class FileSystem:
             if not self.fs.isdir(folder := posixpath.dirname(path)):
                 self.fs.makedirs(folder, exist_ok=True)
         self.upload, self.uploaded_bytes = (self.fs.open(draft, "wb"), draft, path), 0
+        if self.scheme == "sftp":
+            self.fs.copy_permissions(path, draft)
 
     def exists(self, path: str) -> bool:
         return bool(self.head(path.removeprefix(self.root))["files"])

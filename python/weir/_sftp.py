@@ -62,6 +62,12 @@ class SFTP(SFTPFileSystem):  # type: ignore[misc]
             # The requests of a range are sent together.
             return b"".join(file.readv([(start, end - start)]))
 
+    def copy_permissions(self, old: str, new: str) -> None:
+        """Keeps a replacement as private as the file, if that exists and the server has permissions."""
+        with contextlib.suppress(OSError):
+            if (mode := self.ftp.stat(old).st_mode) is not None:
+                self.ftp.chmod(new, stat.S_IMODE(mode))
+
     def mv(self, old: str, new: str) -> None:
         try:
             self.ftp.posix_rename(old, new)

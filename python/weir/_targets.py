@@ -70,7 +70,9 @@ def describe_mysql(connection: Connection, table: Table, name: str, key: set[str
         raise UsageError(f"the table {name} needs a primary key or a unique index on ({', '.join(table.primary_key)})")
     written = {column.lower() for column in table.schema.names} if table.schema else set()
     for index, columns in indexes.items():
-        if key and columns & written and not key <= columns:
-            raise UsageError(f"a conflict in the unique index {index} of {name} would overwrite another row; drop that index")
-        target.merges_keys |= not key <= columns and not columns & counters
+        is_rival = bool(columns & written) and not key <= columns
+        # An upsert changes the row of the first index that has a conflict, and the primary key comes first.
+        if key and is_rival and indexes.get("PRIMARY") != key:
+            raise UsageError(f"a conflict in the unique index {index} of {name} would overwrite another row; upsert by its primary key")
+        target.merges_keys |= is_rival or not key <= columns and not columns & counters
     return target

@@ -56,7 +56,13 @@ class Database:
         names = [f"q.{self.quoted(name)}" for name in self.table.schema.names] if self.table.schema else ["*"]
         if widened:
             names = [f"{name} + 0e0" if is_widened else name for name, is_widened in zip(names, widened, strict=True)]
-        return f"SELECT {', '.join(names)} FROM {self.name or f'({self.query})'} q"
+        if self.table.schema and self.dialect == "sqlite" and self.database.is_adbc:
+            # The driver would print only seven digits of a number among text.
+            names = [f"CAST({name} AS TEXT)" if field.type == pa.string() else name
+                     for name, field in zip(names, self.table.schema, strict=True)]
+        # The query may end in a comment.
+        source = self.name or "(" + (self.query or "").rstrip().removesuffix(";") + "\n)"
+        return f"SELECT {', '.join(names)} FROM {source} q"
 
     def schema(self) -> pa.Schema:
         if not self.database.is_adbc:
@@ -108,6 +114,8 @@ class Database:
     def check_values(self, batch: pa.RecordBatch) -> None:
         for name, column in zip(batch.schema.names, batch.columns, strict=True):
             scale = self.target.scales.get(name.lower())
+            if scale and scale[0] in ("enum", "set") and self.dialect == "mysql" and pa.types.is_integer(column.type):
+                raise UsageError(f"the column {name} of {self.name} would take a number as a position; declare it as TEXT")
             if scale and (value := first_rounded(column, *scale, is_key=name in self.table.primary_key)) is not None:
                 raise UsageError(f"the column {name} of {self.name} would round {value}; round it in the query, or alter the column")
 
