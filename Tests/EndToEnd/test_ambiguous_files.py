@@ -55,9 +55,10 @@ class AmbiguousFiles(WithCommands):
             self.assert_refused(done, option)
 
     def test_numbers_with_a_plus_sign_are_not_ordered_as_text(self):
-        self.write("in.csv", "change,phone\n+9,+4930123456\n+10,+4712345678\n-3,+15551234567\n")
+        self.write("in.csv", "change,amount,fee,phone\n+9,+9500.00,+$9,+4930123456\n+10,+10200.50,-$10,+15551234567\n")
 
-        self.assertIn("has a plus sign", self.command("sql", "SELECT max(change) FROM 'in.csv'").stderr)
+        for column in "change", "amount", "fee":
+            self.assertIn("cannot order", self.command("sql", f"SELECT max({column}) FROM 'in.csv'").stderr)
         self.assert_silent(self.command("sql", "--format", "csv", "SELECT min(phone) AS p FROM 'in.csv'"), ["p", "+15551234567"])
 
     def test_a_followed_file_in_another_spelling_names_the_option(self):

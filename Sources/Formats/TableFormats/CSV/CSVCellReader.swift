@@ -391,7 +391,10 @@ extension CSVCellReader: RecordCellReader {
                 let reason = "a quoted field is not closed; a stream reads one record from each line of a file"
                 malformed.append(MalformedRecord(record, reason))
             } else if let (problem, _) = self.problem(with: parser, file) {
-                malformed.append(MalformedRecord(record, problem))
+                let isShort: Bool = (2..<max(self.fieldCount, 2)).contains(parser.fields.count)
+                malformed.append(
+                    MalformedRecord(record, problem + (isShort ? " (set null_padding to allow that)" : ""))
+                )
             } else if (end..<line.count).contains(where: { line[$0] > UInt8(ascii: " ") }) {
                 malformed.append(MalformedRecord(record, "the message contains several CSV records"))
             } else if try self.isRecord(parser, file) {

@@ -117,12 +117,12 @@ extension TextColumn {
     /// Returns the advice for an invalid cell that may be a number or a date in another spelling.
     func spellingOption(for text: Bytes, _ options: CellOptions) -> String? {
         let type: SQLType = self.field.type
-        guard text.count > 0, text.isDigit(at: text.count - 1) else { return nil }
+        guard text.count > 0, text.isDigit(at: 0) || text.isDigit(at: text.count - 1) else { return nil }
         let marks: [UInt8] = text.array.filter { !(0x30...0x39).contains($0) }
         if type.isNumeric, options.isLoose, marks.contains(UInt8(ascii: ",")) {
             return "set decimal_separator if its comma belongs to the number"
         }
-        guard !text.startsWithDate, marks.count(where: "./".utf8.contains) >= 2 else { return nil }
+        guard !text.startsWithDate, marks.count(where: "./- ".utf8.contains) >= 2 else { return nil }
         if type == .date { return "set dateformat for another spelling, as in '%d.%m.%Y'" }
         guard type == .timestamp || type == .timestamptz else { return nil }
         return "set timestampformat for another spelling, as in '%d.%m.%Y %H:%M'"

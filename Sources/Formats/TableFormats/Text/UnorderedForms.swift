@@ -5,7 +5,7 @@ struct UnorderedForms {
     /// The maximum length of such a cell.
     private static let bytesLimit: Int = 40
 
-    /// The maximum length of a number with a plus sign, above which it is taken for a telephone number.
+    /// The maximum length of a number with a plus sign, above which digits alone are taken for a telephone number.
     private static let signedBytesLimit: Int = 7
 
     private static let units: [[UInt8]] = ["%", "$", "€", "£", "¥"].map { (unit: String) in Array(unit.utf8) }
@@ -37,9 +37,11 @@ struct UnorderedForms {
         } else if Self.units.contains(where: { Self.isAmount(text, of: $0) }) {
             self.counts.amount += 1
             if self.examples.amount == nil { self.examples.amount = text.excerpt }
-        } else if text.isDigit(at: text.count - 1), Self.hasDigits(text, in: 0..<text.count, or: "+-.,") {
+        } else if text.isDigit(at: text.count - 1), Self.hasDigits(text, in: 0..<text.count, or: "+-.,eE") {
             self.numberCount += 1
-            if self.examples.signed == nil, text[0] == UInt8(ascii: "+"), text.count <= Self.signedBytesLimit {
+            guard self.examples.signed == nil, text[0] == UInt8(ascii: "+") else { return }
+            let markCount: Int = (0..<text.count).count { ".,".utf8.contains(text[$0]) }
+            if text.count <= Self.signedBytesLimit || (1...2).contains(markCount) {
                 self.examples.signed = text.excerpt
             }
         }
@@ -67,6 +69,7 @@ struct UnorderedForms {
     }
 
     private static func isAmount(_ text: Columns.Bytes, of unit: [UInt8]) -> Bool {
+        let text: Columns.Bytes = "+-".utf8.contains(text[0]) ? text[1..<text.count] : text
         let length: Int = text.count - unit.count
         guard length > 0 else { return false }
         for (start, number) in [(0, unit.count..<text.count), (length, 0..<length)]
