@@ -146,14 +146,16 @@ class BatchTemporalJoins(WithFixtures):
 
     def test_a_deletion_takes_effect_when_it_was_committed(self):
         tea = {"item": "tea", "cents": 3, "since": "1970-01-01 09:00:00"}
-        self.write("prices.json", lines(change(None, tea), change(tea, None) | {"source": {"ts_ms": 12 * 3_600_000}}))
         self.write("sales.json", lines(*({"id": hour, "item": "tea", "ts": f"1970-01-01 {hour}:00:00"} for hour in (10, 12))))
         text = f"""CREATE TABLE prices (item TEXT PRIMARY KEY, cents INT, since TIMESTAMP, WATERMARK FOR since AS since)
               WITH (path = '{self.directory}/prices.json', format = 'debezium-json');
             CREATE TABLE sales (id INT, item TEXT, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH (path = '{self.directory}/sales.json');
             COPY (SELECT id, cents FROM sales s LEFT JOIN prices FOR SYSTEM_TIME AS OF s.ts AS p ON p.item = s.item) TO '-' (FORMAT json)"""
 
-        self.assertEqual(sorted(self.sql(text, "--mode", "stream")), [[10, 3], [12, None]])
+        for zone, hour, after in ("UTC", 12, None), ("Asia/Tokyo", 3, None), ("UTC", 12, tea | {"item": "chai"}):
+            self.write("prices.json", lines(change(None, tea), change(tea, after) | {"source": {"ts_ms": hour * 3_600_000}}))
+
+            self.assertEqual(sorted(self.sql(f"SET TimeZone = '{zone}'; {text}", "--mode", "stream")), [[10, 3], [12, None]])
 
 
 class NullTimes(WithFixtures):

@@ -1,5 +1,6 @@
 package import Columns
 package import ConnectorKit
+internal import Expressions
 package import SQLBinder
 package import StreamQuery
 internal import Synchronization
@@ -28,6 +29,9 @@ package final class StreamInputTable: StreamTable, VersionedTable {
     let layout: MessageLayout
     /// The ranges of a topic that batch queries read, or nil for any other table.
     private let listing: LogTable.Listing?
+
+    /// The time zone of the statement, because records are decoded on other threads.
+    private let time: TimeContext = .current
 
     private let hasSkippedTombstone = Atomic(false)
 
@@ -91,6 +95,12 @@ package final class StreamInputTable: StreamTable, VersionedTable {
 
     /// Whether one reader must read all files in order, because later records change earlier ones.
     package var isOrdered: Bool { self.streaming.changes != .appends }
+
+    /// Converts the milliseconds of an instant to an event time, which is a local time if its type has no zone.
+    package func eventTime(ofInstant milliseconds: Int64) -> Int64 {
+        let type: SQLType? = self.streaming.watermark.map { $0.expression?.type ?? self.fields[$0.field].type }
+        return type == .timestamp ? self.time.local(milliseconds &* 1_000) / 1_000 : milliseconds
+    }
 
     /// Returns the names of those of the given fields that can be read only from a record's value.
     package func expectedNames(of fields: [Int]) -> [String] {

@@ -18,8 +18,8 @@ package enum DeletionWeight {
     /// Returns the changes of a source with the time of each deletion.
     ///
     /// A deletion without an event time takes effect when it was committed, which its weight or `committed` gives in
-    /// milliseconds. Otherwise it follows the newest earlier record of its split by a millisecond, and `latest` returns
-    /// that record's time as of the start of the batch.
+    /// milliseconds, and `eventTime` converts. Otherwise it follows the newest earlier record of its split by a
+    /// millisecond, and `latest` returns that record's time as of the start of the batch.
     package static func dating(
         _ changes: ChangeBatch,
         keys: [Int],
@@ -27,6 +27,7 @@ package enum DeletionWeight {
         records: Selection,
         split: (_ record: Int) -> Int,
         committed: (_ record: Int) -> Int64? = { _ in nil },
+        eventTime: (_ commit: Int64) -> Int64 = { $0 },
         latest: (_ split: Int) -> Int64
     ) -> ChangeBatch {
         guard let signs = changes.weights?.int64s else { return changes }
@@ -43,11 +44,13 @@ package enum DeletionWeight {
                 row + 1 < changes.count && records.rows[row + 1] == records.rows[row]
                 && hashes.values[row + 1] == hashes.values[row]
             let sign: Int64 = signs[row]
-            guard sign <= 0, !isUpdate, own != nil || sign == -1 || sign == .min else {
+            guard sign <= 0, !isUpdate, own != nil || sign < 0 else {
                 weights.int64s[row] = isUpdate && sign < 0 ? -1 : sign
                 continue
             }
-            let time: Int64 = own ?? committed(Int(records.rows[row])) ?? newest[number] + 1
+            let commit: Int64? =
+                sign < -1 && sign != .min ? Self.microseconds(of: sign) / 1_000 : committed(Int(records.rows[row]))
+            let time: Int64 = own ?? commit.map(eventTime) ?? newest[number] + 1
             weights.int64s[row] = Self.weight(atMilliseconds: time)
         }
         return ChangeBatch(changes.rows, weights: weights)

@@ -68,7 +68,7 @@ final class LatestRowReader: TableReader {
 
     func open(_ split: TableSplit) throws(QueryError) {
         var latest = LatestRows(self.log.table, fields: self.fields)
-        if let time = self.time { latest.history = try RowHistory(time: time) }
+        if let time = self.time { latest.history = try RowHistory(of: self.log.table, time: time) }
         self.rejectedCount += try self.log.apply(split, to: &latest)
         if latest.history?.hasNullTime == true {
             self.log.warn("a temporal join ignores versions of '\(self.log.table.streaming.name)' whose time is NULL")

@@ -8,6 +8,7 @@ struct RowHistory {
     private typealias Version = (time: Int64, row: [UInt8]?)
 
     private let time: Evaluator
+    private let table: StreamInputTable
     private var versions: [[Version]] = []
 
     /// The newest event time of each split, in milliseconds.
@@ -21,15 +22,23 @@ struct RowHistory {
     /// Whether a version has been ignored because its time is NULL.
     private(set) var hasNullTime = false
 
-    init(time: Expression) throws(QueryError) { self.time = try Evaluator([time]) }
+    init(of table: StreamInputTable, time: Expression) throws(QueryError) {
+        (self.table, self.time) = (table, try Evaluator([time]))
+    }
 
     /// Computes the times of the changes whose rows will be added next.
     mutating func begin(_ changes: ChangeBatch, keys: [Int], records: Selection, split: (Int) -> Int) throws(QueryError)
     {
         let (times, newest) = (try self.time.evaluate(changes.rows)[0], self.newest)
-        let dated = DeletionWeight.dating(changes, keys: keys, times: times, records: records, split: split) {
-            newest[$0] ?? .min
-        }
+        let dated = DeletionWeight.dating(
+            changes,
+            keys: keys,
+            times: times,
+            records: records,
+            split: split,
+            eventTime: self.table.eventTime,
+            latest: { newest[$0] ?? .min }
+        )
         (self.times, self.weights) = (times, dated.weights)
         for row in 0..<times.count where !times.isNull(row) {
             let number = split(Int(records.rows[row]))

@@ -96,7 +96,7 @@ private final class EnvelopeDecoder: MessageDecoder {
                 let effect = try DebeziumEnvelope.effect(of: row, in: envelopes, hasKey: hasKey)
                 for side in 0...1 where side == 0 ? effect.retracts : effect.adds {
                     rows.texts[records.count] = envelopes.columns[side].texts[row]
-                    weights.int64s[records.count] = side == 1 ? 1 : effect.adds ? -1 : deletionWeight(row)
+                    weights.int64s[records.count] = side == 1 ? 1 : deletionWeight(row)
                     records.rows[records.count] = decoded.records.rows[row]
                     records.count += 1
                 }

@@ -138,7 +138,7 @@ struct DebeziumJSON {
         let effect = try DebeziumEnvelope.effect(of: row, in: batch, hasKey: self.keys != nil)
         if effect.retracts, self.keys != nil {
             changes.keys.append(try text(batch.columns[0], onlyKey: true))
-            changes.keyChanges.append(Change(record: record, weight: effect.adds ? -1 : deletionWeight))
+            changes.keyChanges.append(Change(record: record, weight: deletionWeight))
         } else if effect.retracts {
             changes.rows.append(try text(batch.columns[0], onlyKey: false))
             changes.rowChanges.append(Change(record: record, weight: -1))

@@ -38,6 +38,7 @@ final class QuerySource: ExternalSource {
 
     /// Whether the timestamp of a message is the time at which a database has committed its change.
     private let hasCommitTimes: Bool
+    private let eventTime: (_ instant: Int64) -> Int64
     private var latest: (Int) -> Int64 = { _ in .min }
 
     /// The size of batches if the edge calls user-defined functions, and the work on the current batch so far.
@@ -70,7 +71,7 @@ final class QuerySource: ExternalSource {
         self.decoder = try table.makeDecoder(fields: fields)
         self.probe = try table.makeDecoder(fields: fields)
         self.versionKeys = isVersioned ? table.streaming.primaryKey.compactMap(fields.firstIndex) : nil
-        self.hasCommitTimes = table.connector.traits.hasTypedRows
+        (self.hasCommitTimes, self.eventTime) = (table.connector.traits.hasTypedRows, table.eventTime)
         self.edge = edge
         self.pace = isPaced ? BatchPace() : nil
         self.tap = RowTap(tap: tap, fields: fields.map { table.fields[$0] })
@@ -124,6 +125,7 @@ final class QuerySource: ExternalSource {
             records: records,
             split: { block?[$0].split ?? 0 },
             committed: { self.hasCommitTimes ? block?[$0].timestamp : nil },
+            eventTime: self.eventTime,
             latest: self.latest
         )
     }
