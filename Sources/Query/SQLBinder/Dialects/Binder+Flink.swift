@@ -98,9 +98,15 @@ extension Binder {
         case "greatest", "least":
             guard arguments.contains(where: mayBeNull) else { return nil }
             return ("\(name.uppercased()) ignores NULL", "put it in a CASE that tests for NULL")
+        case "substring", "substr":
+            guard arguments.count > 1, case .int64(let start) = arguments[1].literalValue, start <= 0,
+                start < 0 || arguments.count > 2
+            else { return nil }
+            let advice: String = start == 0 ? "start at 1" : "start at length(…) + 1 - \(start.magnitude)"
+            return ("\(name.uppercased()) counts the position \(start) as lying before the text", advice)
         case "array_distinct": return ("ARRAY_DISTINCT removes NULL", "write array_union(l, l)")
         case "avg" where arguments.first?.type.isInteger == true:
-            return ("AVG of integers has a fraction", "write sum(x) // count(x)")
+            return ("AVG of integers has a fraction", "write sum(x) // count(x), each with any DISTINCT or OVER")
         default: return nil
         }
     }

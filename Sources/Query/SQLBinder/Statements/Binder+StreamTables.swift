@@ -22,6 +22,7 @@ extension Binder {
             reference.metadata[index] = column.metadata
             if column.isVirtual { table.virtualFields.insert(index) }
         }
+        if reference.hasFlinkOptions { self.hasFlinkTables = true }
         let stored = table.fields.map { self.makeColumn(for: $0) }
         var columns = zip(table.fields, stored).map { self.column($1, as: $0, of: table, syntax) }
         let indexes = Dictionary(uniqueKeysWithValues: zip(stored.map(\.id), 0...))
@@ -121,14 +122,14 @@ extension Binder {
         return Expression(.external(function), type: .timestamptz)
     }
 
-    private func resolvingClock(in value: Expression, at range: Range<Int>) -> Expression {
+    private func resolvingClock(in value: Expression, isAge: Bool, at range: Range<Int>) -> Expression {
         if case .external(let function) = value.kind, function.name == Self.deferredClockName {
             return self.isUnbounded
-                ? self.runningClock(isArrivalTime: true, at: range)
+                ? self.runningClock(isArrivalTime: !(isAge && self.usesGeneration(8)), at: range)
                 : .literal(.int64(self.context.nowMicroseconds), .timestamptz)
         }
         var copy = value
-        copy.arguments = value.arguments.map { self.resolvingClock(in: $0, at: range) }
+        copy.arguments = value.arguments.map { self.resolvingClock(in: $0, isAge: isAge, at: range) }
         return copy
     }
 
@@ -137,8 +138,11 @@ extension Binder {
         guard !table.computed.isEmpty else { return rows }
         var (outputs, fields) = (rows.plan.columns.map { (column: $0, value: $0.expression) }, rows.fields)
         for (position, field, value) in table.computed {
-            let bound = self.resolvingClock(in: value, at: range).withRange(self.substituteRange ?? range)
-                .replacingColumns { index, _ in rows.plan.columns[index].expression }
+            // Alone, now() is the time of arrival. Together with a column, it is the present, as it is in a query.
+            let bound = self.resolvingClock(in: value, isAge: value.readsColumns, at: range).withRange(
+                self.substituteRange ?? range
+            )
+            .replacingColumns { index, _ in rows.plan.columns[index].expression }
             var column = self.makeColumn(for: field)
             column.details.modifier = self.details(of: field.type, bound.modifier).modifier
             outputs.insert((column, bound), at: min(position, outputs.count))

@@ -20,10 +20,34 @@ struct ClockUse {
     private let flagsTimes: Bool
     private var columns: Set<Int> = []
     private var seen: Set<Int> = []
+    private let needed: Set<Int>
 
     init(_ plan: LogicalPlan, followsClock: Bool, flagsTimes: Bool) {
         (self.followsClock, self.flagsTimes) = (followsClock, flagsTimes)
+        self.needed = Self.neededColumns(of: plan)
         self.examine(plan)
+    }
+
+    /// Returns the columns on which a result may depend, which exclude the unused computed columns of its tables.
+    private static func neededColumns(of root: LogicalPlan) -> Set<Int> {
+        var (plans, pending): ([LogicalPlan], [Int]) = ([root], root.columns.map(\.id))
+        var (sources, shared, needed): ([Int: [Int]], Set<Int>, Set<Int>) = ([:], [], [])
+        while let plan = plans.popLast() {
+            plans += plan.inputs
+            switch plan.operation {
+            case .project(let values):
+                for (column, value) in zip(plan.columns, values) { sources[column.id, default: []] += value.columnIDs }
+            case .shared(let table):
+                if shared.insert(table.id).inserted { plans.append(table.plan) }
+                pending += table.plan.columns.map(\.id)
+            case .unionAll, .recursion: pending += plan.inputs.flatMap(\.columns).map(\.id)
+            default: pending += plan.expressions.flatMap(\.columnIDs)
+            }
+        }
+        while let id = pending.popLast() {
+            if needed.insert(id).inserted { pending += sources[id] ?? [] }
+        }
+        return needed
     }
 
     private func depends(_ value: Expression) -> Bool {
@@ -60,7 +84,9 @@ struct ClockUse {
                 plan.inputs.map { $0.columns[index].expression }.first(where: self.depends)
             }
         case .aggregate(let keys, let calls): defined = keys + calls.map { $0.arguments.first(where: self.depends) }
-        case .project, .extend: break
+        case .project:
+            values = zip(plan.columns, values).filter { self.needed.contains($0.id) || !$1.readsCurrentTime }.map(\.1)
+        case .extend: break
         default: defined = []
         }
         self.isRead = self.isRead || values.contains(where: \.readsCurrentTime)
