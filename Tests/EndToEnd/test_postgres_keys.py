@@ -98,7 +98,11 @@ class OtherTypes(Base):
                    "SELECT count(*) FROM (SELECT DISTINCT c, n FROM s) d", "SELECT count(*) FROM (SELECT c FROM s UNION SELECT c FROM s) u",
                    "SELECT count(DISTINCT c) FROM (SELECT c FROM s UNION ALL SELECT c FROM s) u",
                    "SELECT id, count(*) OVER (PARTITION BY c), coalesce(c, '-'), split_part(c, '@', 1) FROM s ORDER BY id",
-                   "SELECT count(*) FROM s WHERE coalesce(c, 'bob') = 'BOB'", "SELECT string_agg(c, '-' ORDER BY id) FROM s"]
+                   "SELECT count(*) FROM s WHERE coalesce(c, 'bob') = 'BOB'", "SELECT string_agg(c, '-' ORDER BY id) FROM s",
+                   "SELECT count(*) FROM s x JOIN s y USING (c)", "SELECT id, CASE c WHEN 'ADA' THEN 1 END FROM s ORDER BY id",
+                   "SELECT id, lag(c) OVER (ORDER BY id), count(c) OVER (PARTITION BY n) FROM s ORDER BY id",
+                   """WITH RECURSIVE r AS (SELECT id, c FROM s WHERE id = 1 UNION ALL SELECT s.id, s.c FROM s JOIN r ON s.c = r.c
+                      AND s.id > r.id) SELECT count(*) FROM r"""]
         expected = [row.replace("|", ",") for query in queries for row in pg.sql(query)]
         for declared, extra in (table("s"), []), (table("s", "id INT, e TEXT, c TEXT, n TEXT, m TEXT"), ["--workers", "2"]):
             job = self.start(declared + "".join(f"COPY ({query}) TO '-' (FORMAT csv, HEADER false);" for query in queries), *extra,
@@ -110,9 +114,22 @@ class OtherTypes(Base):
         for query, advice in (("FROM s ORDER BY m", "write m::TEXT"), ("SELECT split_part(c, 'a', 1) FROM s", "write lower(c)"),
                               ("SELECT max(coalesce(c, '')) FROM s", "write lower(c)"), ("FROM s GROUP BY ROLLUP (id, e, c, n, m, a)", "text"),
                               ("FROM s WHERE n = '10.0.0.1/32'", "write n::TEXT"), ("FROM s WHERE e > 'top'", "not a label"),
+                              ("SELECT count(*) FROM s GROUP BY coalesce(m, '9')", "write m::TEXT"),
+                              ("SELECT m FROM s UNION SELECT '9'", "write m::TEXT"),
+                              ("WITH RECURSIVE r AS (SELECT c FROM s UNION FROM r) FROM r", "write lower(c)"),
                               ("SELECT a[1] = '10.0.0.1/32' FROM s", "cast the array")):
             with self.subTest(query):
                 self.assertIn(advice, self.failure(table("s") + query))
+
+    def test_a_stream_writes_one_spelling_of_each_group_of_citext(self):
+        pg.sql("CREATE TABLE t (c citext PRIMARY KEY, n int)")
+        source = table("s").replace("'postgres'", "'postgres-cdc'")
+        self.start(source + table("t") + "INSERT INTO t SELECT c, count(*) FROM s WHERE c IS NOT NULL GROUP BY c", *STATE)
+        self.expect("t", ["Ada|2", "Bob|1"])
+
+        pg.sql("DELETE FROM s WHERE id = 2; INSERT INTO s (id, c) VALUES (5, 'BOB')")
+
+        self.expect("t", ["ada|1", "BOB|2"])
 
     def test_a_stream_orders_an_enum_and_stops_at_a_new_label(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, e text)")

@@ -27,11 +27,13 @@ private struct OpaqueSearch {
     /// The functions that give the same result for `citext` as for text.
     private static let plainFunctions: Set<String> = [
         "lower", "upper", "length", "char_length", "||", "concat", "concat_ws", "substring", "substr", "left", "right",
-        "trim", "ltrim", "rtrim", "md5", "ilike",
+        "trim", "btrim", "ltrim", "rtrim", "md5", "ilike",
     ]
 
     /// The functions that search `citext` without regard to case, which matters only if they search for a letter.
     private static let searches: Set<String> = ["split_part", "strpos", "replace", "like"]
+
+    private static let copyingCalls: Set<String> = ["lag", "lead", "first_value", "last_value", "nth_value"]
 
     var columns: [Int: TextRules] = [:]
     var sharedPlans: Set<Int> = []
@@ -94,6 +96,31 @@ private struct OpaqueSearch {
         }
     }
 
+    private mutating func window(_ window: WindowSpecification, to outputs: [PlanColumn]) {
+        for key in window.partition where self.rules(of: key) != .canonical { self.use(key) }
+        for key in window.order { self.use(key.expression) }
+        for (call, output) in zip(window.calls, outputs) {
+            var values: ArraySlice<Expression> = call.expressions[...]
+            if Self.copyingCalls.contains(call.call.function), let value = values.popFirst() {
+                self.copy([value], to: [output])
+                // A default can have another spelling than the database prints.
+                if values.count > 1, self.columns[output.id] == .canonical { self.use(value) }
+            } else if call.call.function == "count", !call.call.isDistinct, let value = values.popFirst() {
+                self.pass(value)
+            }
+            for value in values { self.use(value) }
+        }
+    }
+
+    private mutating func unite(_ plan: LogicalPlan) {
+        for input in plan.inputs { self.copy(input.columns.map(\.expression), to: plan.columns) }
+        for (position, column) in plan.columns.enumerated() where self.columns[column.id] == .canonical {
+            if plan.inputs.contains(where: { self.columns[$0.columns[position].id] != .canonical }) {
+                self.columns[column.id] = .unknown
+            }
+        }
+    }
+
     mutating func visit(_ plan: LogicalPlan) {
         for input in plan.inputs { self.visit(input) }
         defer {
@@ -105,8 +132,14 @@ private struct OpaqueSearch {
         case .project(let values): self.copy(values, to: plan.columns)
         case .extend(let values): self.copy(values, to: plan.addedColumns)
         case .aggregate(let keys, let calls): self.aggregate(keys, calls, to: plan.columns)
-        case .unionAll, .recursion:
-            for input in plan.inputs { self.copy(input.columns.map(\.expression), to: plan.columns) }
+        case .window(let window): self.window(window, to: plan.columns.suffix(window.calls.count))
+        case .unionAll: self.unite(plan)
+        case .recursion(let recursion):
+            self.unite(plan)
+            for value in plan.columns.map(\.expression)
+            where recursion.isDistinct && self.rules(of: value) != .canonical {
+                self.use(value)
+            }
         case .shared(let shared):
             if self.sharedPlans.insert(shared.id).inserted { self.visit(shared.plan) }
             self.copy(shared.plan.columns.map(\.expression), to: plan.columns)

@@ -159,7 +159,11 @@ extension Binder {
                 [leftColumns[first].value, rightColumns[second].value], self.substituteRange ?? name.range
             )
             let isTime = join.isAsOf && conditions.count == names.count - 1
-            let pair = self.adaptingLiterals(operands)
+            let pair: [Expression] = try self.comparisonKeys(
+                self.adaptingLiterals(operands),
+                isOrdering: isTime,
+                at: range
+            )
             conditions.append(try .makeComparison(isTime ? .greaterOrEqual : .equal, pair[0], pair[1], at: range))
             var value = operands[join.kind == .right ? 1 : 0]
             if join.kind == .full {

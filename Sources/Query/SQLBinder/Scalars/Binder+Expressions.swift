@@ -257,7 +257,8 @@ extension Binder {
         for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
             let test = syntax.operands[index]
             if let subject {
-                let pair = try self.adaptingLiterals(self.comparingOIDs([subject, operands[index]]))
+                let values: [Expression] = try self.adaptingLiterals(self.comparingOIDs([subject, operands[index]]))
+                let pair: [Expression] = try self.comparisonKeys(values, isOrdering: false, at: self.range(of: test))
                 arguments[index] = try .makeComparison(.equal, pair[0], pair[1], at: self.range(of: test))
             } else {
                 arguments[index] = try self.boolean(operands[index], test, in: "WHEN")

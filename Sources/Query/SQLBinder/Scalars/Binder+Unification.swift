@@ -25,7 +25,6 @@ extension Binder {
         values = try Expression.unify(values, at: range)
         guard let type = values.first?.type else { return TypeDetails() }
         var details = self.details(of: type, modifier)
-        if modifier?.mark == .opaque, type == .text, self.usesGeneration(8) { details.modifier = modifier }
         (details.nested, details.origin) = (type == .json ? self.commonShape(of: values) : nil, origin)
         return details
     }
@@ -49,7 +48,10 @@ extension Binder {
         }
         let modifiers = Set(values.lazy.filter { !$0.isUntyped && !$0.isAbsent }.map(\.modifier))
         let marks = Set(modifiers.map { $0?.mark })
-        guard marks == [.uuid] || marks == [.opaque] || marks == [.padded] && self.dialect == .postgres else {
+        // A literal can have another spelling than the database prints, which only `citext` keeps.
+        let isOpaque: Bool =
+            modifiers == [.opaque(.caseless)] || marks == [.opaque] && !values.contains { $0.stringValue != nil }
+        guard marks == [.uuid] || isOpaque || marks == [.padded] && self.dialect == .postgres else {
             return nil
         }
         return modifiers.count == 1 ? modifiers[modifiers.startIndex] : TypeModifier(mark: marks[marks.startIndex])
@@ -68,6 +70,7 @@ extension Binder {
 
     /// Returns the details of a value or a list whose elements are values with a modifier.
     func details(of type: SQLType, _ modifier: TypeModifier?) -> TypeDetails {
+        if modifier?.mark == .opaque, type == .text, self.usesGeneration(8) { return TypeDetails(modifier: modifier) }
         guard let mark = modifier?.mark, mark != .opaque, type.innermostElement == (mark == .jsonb ? .json : .text),
             mark == .label || self.usesGeneration(3)
         else { return TypeDetails() }

@@ -140,6 +140,15 @@ extension Analyser {
         }
         for (column, key) in zip(plan.columns, keys) { facts.define(column, as: key, over: input.facts) }
         facts.keys = [Set(plan.columns.prefix(keys.count).map(\.id))]
+        // The spelling of a group of `citext` determines its key.
+        for (column, call) in zip(plan.columns.dropFirst(keys.count), calls)
+        where call.function == "min" && call.filter == nil {
+            let text: Expression = call.arguments[0]
+            guard text.kind == .call("||"), text.arguments.dropFirst().map(\.stringValue) == [""],
+                let key = keys.firstIndex(where: { $0.kind == .call("lower") && $0.arguments == [text.arguments[0]] })
+            else { continue }
+            facts.addDependency(from: [column.id], to: [plan.columns[key].id])
+        }
         if let (key, time) = window {
             facts.keepTimes(of: [time.group], after: subject)
             return Node(plan, [input], place, .windowAggregate(key: key), facts)
