@@ -1,5 +1,6 @@
 package import Columns
 internal import FluentSyntax
+internal import TableKit
 
 /// The properties of a statement that can be determined from its words, without a catalog.
 package struct StatementOutline {
@@ -76,10 +77,13 @@ package struct StatementOutline {
     /// Whether the statement can change the meaning of the definitions after it, without being one.
     package var separatesDefinitions: Bool { self.isSetting || ["drop", "alter"].contains(self.verb) }
 
-    /// Whether the statement lets later ones read related views at different versions.
-    var allowsSkew: Bool {
-        self.verb == "set" && self.operands.contains { ["allow_skew", "allow_stale"].contains($0) }
-            && !["false", "off"].contains(self.operands.last)
+    /// The name of the setting that the statement changes, and whether it is switched on.
+    var flag: (name: String, isOn: Bool)? {
+        guard self.isSetting, let start = self.words.first?.offset else { return nil }
+        let text: String = String(decoding: self.bytes[start...], as: UTF8.self).lowercased()
+        let parts: [String] = text.split { !$0.isLetter && !$0.isNumber && $0 != "_" }.dropFirst().map { String($0) }
+            .filter { $0 != "to" && $0 != "session" }
+        return parts.first.map { ($0, parts.count > 1 && TableOptions.flags[parts[1]] == true) }
     }
 
     package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }

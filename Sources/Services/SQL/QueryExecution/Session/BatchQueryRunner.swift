@@ -67,7 +67,9 @@ struct BatchQueryRunner: StatementComponent {
 
     /// Returns the number of worker processes of a job, or nil if it runs in this process.
     private func processCount(for draft: JobDraft) throws(QueryError) -> Int? {
-        guard !self.options.isClusterWorker, let count = self.options.settings.workerCount else { return nil }
+        guard !self.options.isClusterWorker, !draft.readsViews, let count = self.options.settings.workerCount else {
+            return nil
+        }
         guard WorkerPlan.tableBytes(of: draft) > WorkerPlan.tableBytesLimit else { return count }
         guard self.session.options.cluster == nil else { throw WorkerPlan.tablesTooLarge }
         self.notify("the query runs without worker processes: \(WorkerPlan.tablesReason)")
@@ -116,7 +118,12 @@ struct BatchQueryRunner: StatementComponent {
         }
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
-        if let deadLetters, summary.rejectedRecords > 0 { try self.runLocally(deadLetters) }
+        do throws(QueryError) {
+            if let deadLetters, summary.rejectedRecords > 0 { try self.runLocally(deadLetters) }
+        } catch {
+            let message: String = "the result has been written, but its dead letters have not: \(error.message)"
+            throw QueryError(error.code, message, help: "to write only them, correct that and select from the table")
+        }
         self.progress.writtenRows = summary.outputRecords
         if case .columns = self.request.results, let warning = summary.skippedRecordsWarning {
             observer.log(.warning, warning)

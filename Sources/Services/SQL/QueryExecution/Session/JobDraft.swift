@@ -45,6 +45,9 @@ struct JobDraft {
     /// Whether a statement reads a materialized view as a stream.
     var followsViews = false
 
+    /// Whether a statement reads the present rows of one, which only this process has.
+    var readsViews: Bool = false
+
     var targets: [WriteTarget] { self.members.compactMap(\.target) }
 
     /// Adds a statement to the job if it contains a query.

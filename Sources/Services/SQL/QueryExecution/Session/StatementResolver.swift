@@ -62,6 +62,7 @@ final class StatementResolver: StatementComponent, TableResolver {
     /// Returns a materialized view as a job reads it, which is as a stream unless the job is a batch.
     private func table(ofView view: StoredObject) throws(QueryError) -> (any Table)? {
         guard self.draft.settings.mode != .batch, self.text.view?.rules.contains(.followsViews) != false else {
+            self.draft.readsViews = true
             if self.viewTables[view.key] == nil, let table = try self.options.viewTables?(view) {
                 self.viewTables[view.key] = table
                 self.unsettled.append((view, table))

@@ -131,19 +131,17 @@ package struct SubmittedSource {
         in catalog: CatalogState,
         connectors: any ConnectorResolver
     ) -> String? {
-        let bytes: [UInt8] = self.source.bytes
-        let ranges: [Range<Int>] = self.isSQL ? QuerySession.statementRanges(in: bytes) : []
-        guard self.isSQL || self.hasQuery || self.hasJoin,
-            !ranges.contains(where: { StatementOutline(Array(bytes[$0])).allowsSkew })
-        else { return nil }
         let formats = StreamFormats(formats: FormatCatalog(connectors: connectors), connectors: connectors)
-        let view = DeepStack.run {
-            InputOrigins(
-                of: pinned.catalog.objects.map(\.key),
-                in: catalog,
-                capture: { $0?.current?.capture?.name },
-                database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) }
-            ).unversioned
+        let groups: [[ObjectKey]] = self.combinedObjects(among: pinned)
+        let view: StoredObject? = DeepStack.run {
+            groups.lazy.compactMap { keys in
+                InputOrigins(
+                    of: pinned.catalog.expansion(of: keys),
+                    in: catalog,
+                    capture: { $0?.current?.capture?.name },
+                    database: { try? catalog.reference(of: $0).flatMap(formats.transactionLog) }
+                ).unversioned
+            }.first
         }
         let advice: String =
             self.isSQL ? "add SET allow_skew = true" : "combine them in a materialized view WITH (allow_skew = true)"
@@ -151,6 +149,24 @@ package struct SubmittedSource {
             "the job names \($0.title) and another input that follow the same view or database, and can see a transaction "
                 + "in one before the other; to accept that, \(advice)"
         }
+    }
+
+    /// Returns the objects of each statement that must read them at a common version.
+    private func combinedObjects(among pinned: PinnedObjects) -> [[ObjectKey]] {
+        guard self.isSQL else { return self.hasQuery || self.hasJoin ? [pinned.catalog.objects.map(\.key)] : [] }
+        let bytes: [UInt8] = Array(self.source.bytes.prefix(pinned.programLength))
+        var (allowed, defined, groups): (Set<String>, [ObjectKey], [[ObjectKey]]) = ([], [], [])
+        for range in QuerySession.statementRanges(in: bytes) {
+            let outline = StatementOutline(Array(bytes[range]))
+            if let (name, isOn) = outline.flag, ["allow_skew", "allow_stale"].contains(name) {
+                if isOn { allowed.insert(name) } else { allowed.remove(name) }
+            }
+            // A later statement may read an object through a definition of the job.
+            let keys: [ObjectKey] = defined + MentionedNames(in: outline.bytes).keys(in: pinned.catalog)
+            if outline.verb == "create" { defined = Set(keys).sorted() }
+            if allowed.isEmpty, !outline.isDeclaration { groups.append(keys) }
+        }
+        return groups
     }
 
     private static func key(of call: TableCall) -> ObjectKey {
