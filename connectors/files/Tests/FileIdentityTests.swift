@@ -123,10 +123,11 @@ import Testing
         }
     }
 
-    @Test func `an edit with an append is found although the comparison is postponed`() throws {
+    @Test(arguments: [false, true])
+    func `an edit with an append is found although the comparison is postponed`(restarts: Bool) throws {
         let line = String(repeating: "a", count: 5_000) + "\n"
         try self.directory.write(line + "x\n" + line, to: "a.csv")
-        let run = FollowingRun(self.directory.file("a.csv"))
+        var run = FollowingRun(self.directory.file("a.csv"))
         _ = try run.settle()
         try self.directory.write(line + "x\n" + line + "1\n", to: "a.csv")
         _ = try run.read(after: 600)
@@ -136,6 +137,8 @@ import Testing
             atomically: false,
             encoding: .utf8
         )
+        #expect(try run.read(after: 600) == ["2"])
+        if restarts { run = FollowingRun(self.directory.file("a.csv"), from: run.checkpoint, in: run.environment) }
 
         #expect(throws: ConnectorError.self) { try run.settle() }
     }

@@ -18,9 +18,7 @@ extension FileTracker {
             guard !self.files[index].awaitsComparison else { return false }
             (self.files[index].comparedAt, self.hashBudget) = (scan.now, self.hashBudget - body.end)
         }
-        guard record.isEdited(in: file, on: disk) else { return false }
-        self.effects.append(.edited(record.path))
-        return true
+        return record.isEdited(in: file, on: disk)
     }
 
     /// Extends the hashes to the complete lines that files have gained.

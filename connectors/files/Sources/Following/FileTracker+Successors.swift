@@ -123,7 +123,11 @@ extension FileTracker {
             guard match == .full, isRelated else { return false }
         }
         if match == .full {
-            guard !record.isEdited(in: file, on: disk) else { return false }
+            guard !record.isEdited(in: file, on: disk) else {
+                // Whatever was appended is in the edited file, and is not lost.
+                self.files[index].record.isActive = false
+                return false
+            }
             guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }
             let isCompressedLog: Bool = isRotated && sample.kind != record.kind
             if candidate.isMatched, !isSameFile, !isCompressedLog, self.isCoincidence(record, file, disk) {

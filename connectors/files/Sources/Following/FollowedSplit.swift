@@ -75,7 +75,11 @@ struct FollowedSplit {
 
     /// Applies the result of a scan.
     mutating func update(_ file: TrackedFile) {
-        if file.record != self.file?.record || file.state != self.file?.state { self.checkpointName = nil }
+        if file.record != self.file?.record || file.state != self.file?.state
+            || file.awaitsComparison != self.file?.awaitsComparison
+        {
+            self.checkpointName = nil
+        }
         if file.isReadable { self.isRetired = false }
         self.file = file
         self.noteVersions()
@@ -150,6 +154,10 @@ struct FollowedSplit {
         }
         // A line that has not been read may be repaired, as after an error.
         if file.record.body?.end ?? 0 > progress.cursor.offset { bookmark.record.body = nil }
+        // Another time makes the next run carry out the postponed comparison.
+        if file.awaitsComparison {
+            bookmark.record.stamp = FileStamp(size: file.record.stamp.size, modified: file.record.stamp.modified &- 1)
+        }
         bookmark.isDrained = isCurrent && self.completeStamp == file.record.stamp
         bookmark.isRetired = isCurrent && self.isRetired
         return bookmark.name
