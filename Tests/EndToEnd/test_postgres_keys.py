@@ -99,6 +99,7 @@ class OtherTypes(Base):
                    "SELECT count(DISTINCT c) FROM (SELECT c FROM s UNION ALL SELECT c FROM s) u",
                    "SELECT id, count(*) OVER (PARTITION BY c), coalesce(c, '-'), split_part(c, '@', 1) FROM s ORDER BY id",
                    "SELECT count(*) FROM s WHERE coalesce(c, 'bob') = 'BOB'", "SELECT string_agg(c, '-' ORDER BY id) FROM s",
+                   "SELECT count(*) FROM s WHERE c = 'ADA'::text",
                    "SELECT count(*) FROM s x JOIN s y USING (c)", "SELECT id, CASE c WHEN 'ADA' THEN 1 END FROM s ORDER BY id",
                    "SELECT id, lag(c) OVER (ORDER BY id), count(c) OVER (PARTITION BY n) FROM s ORDER BY id",
                    """WITH RECURSIVE r AS (SELECT id, c FROM s WHERE id = 1 UNION ALL SELECT s.id, s.c FROM s JOIN r ON s.c = r.c
@@ -120,6 +121,10 @@ class OtherTypes(Base):
                               ("SELECT a[1] = '10.0.0.1/32' FROM s", "cast the array")):
             with self.subTest(query):
                 self.assertIn(advice, self.failure(table("s") + query))
+
+    def test_a_computed_column_does_not_order_an_enum_as_text(self):
+        self.assertIn("would order an enum", self.failure(table("s", "id INT, e TEXT, d AS e > 'low'") + "FROM s"))
+        self.assertEqual(self.query(table("s", "id INT, e TEXT, d AS coalesce(e, 'low')") + "SELECT max(d) FROM s"), ["high"])
 
     def test_a_stream_writes_one_spelling_of_each_group_of_citext(self):
         pg.sql("CREATE TABLE t (c citext PRIMARY KEY, n int)")

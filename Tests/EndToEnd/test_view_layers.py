@@ -199,7 +199,8 @@ class Layers(WithTotals):
             self.assertIn("SET allow_skew", self.weir("submit", self.write("two.sql", text), check=False).stderr)
 
         for name, text in [("two.sql", f"SET allow_skew = true; {join}"), ("two.fl", f"(define-dataflow two {sources})"),
-                           ("apart.sql", f"SET mode = 'batch'; FROM {self.schema}.totals; FROM {self.schema}.above"),
+                           ("apart.sql", f"SET mode = 'batch'; CREATE VIEW x AS FROM {self.schema}.totals; FROM x; "
+                                         f"FROM {self.schema}.above"),
                            ("one.sql", f"FROM {self.schema}.above"), ("live.sql", join.replace(".above", ".live"))]:
             done = self.weir("submit", self.write(name, text))
             self.cancel(done.stdout.split()[0])
@@ -207,11 +208,12 @@ class Layers(WithTotals):
 
     def test_a_computed_column_cannot_freeze_an_age(self):
         path = self.write("aged.jsonl", '{"k": 1, "ts": "2024-03-05 00:00:00+00"}\n')
-        self.sql.run(f"CREATE TABLE aged (k INT, ts TIMESTAMPTZ, age AS now() - ts, seen AS now()) WITH (path = '{path}', follow = true)")
+        self.sql.run(f"CREATE TABLE aged (k INT, ts TIMESTAMPTZ, age AS now() - ts, seen AS coalesce(ts, now())) "
+                     f"WITH (path = '{path}', follow = true)")
 
         self.refuses("CREATE MATERIALIZED VIEW ages AS SELECT k, age FROM aged", "0A000", "current time")
 
-        self.sql.run("CREATE MATERIALIZED VIEW arrivals AS SELECT k, seen FROM aged")
+        self.sql.run("CREATE MATERIALIZED VIEW arrivals AS SELECT k, seen FROM (FROM aged UNION ALL FROM aged)")
 
     def test_a_batch_job_reads_the_present_rows_of_a_view(self):
         path = self.folder / "copy.csv"

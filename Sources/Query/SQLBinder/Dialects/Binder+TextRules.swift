@@ -30,7 +30,9 @@ extension Binder {
             self.doubt(QueryError("text-order", message, help: help, at: range))
         case .opaque(.caseless) where isText:
             // As in PostgreSQL, a comparison with a value of the type text distinguishes case.
-            let isCaseless: Bool = operands.allSatisfy { $0.modifier == modifier || !$0.readsColumns }
+            let isCaseless: Bool = operands.allSatisfy {
+                $0.modifier == modifier || !$0.readsColumns && $0.details.origin != .cast
+            }
             return try operands.map { value throws(QueryError) in
                 guard isCaseless || value.modifier == modifier else { return value }
                 let text: Expression = try .makeCall("||", [value, .literal(.text(""), .text)], at: range)
@@ -61,6 +63,24 @@ extension Binder {
             return arguments
         }
         return try self.comparisonKeys(arguments, isOrdering: true, at: range)
+    }
+
+    /// Returns the enum that a computed column passes on, and refuses one that orders an enum.
+    ///
+    /// Such a column is bound before the types of the database are known.
+    func enumModifier(ofComputed value: Expression, named name: String) -> TypeModifier? {
+        if value.modifier?.mark == .label { return value.modifier }
+        let found: [TypeModifier] = value.arguments.compactMap { self.enumModifier(ofComputed: $0, named: name) }
+        switch value.kind {
+        case .coalesce, .conditional: return found.first
+        case .compare(.equal), .compare(.notEqual): break
+        case .compare, .call("greatest"), .call("least"):
+            guard !found.isEmpty else { break }
+            let message: String = "the computed column '\(name)' would order an enum as text"
+            self.doubt(QueryError("text-order", message, help: "compute it in a view", at: value.range))
+        default: break
+        }
+        return nil
     }
 
     /// Returns the value by which rows are partitioned, which for `citext` is its lower case.

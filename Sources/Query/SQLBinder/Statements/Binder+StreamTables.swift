@@ -129,7 +129,12 @@ extension Binder {
                 : .literal(.int64(self.context.nowMicroseconds), .timestamptz)
         }
         var copy = value
-        copy.arguments = value.arguments.map { self.resolvingClock(in: $0, isAge: isAge, at: range) }
+        // The clock is the present if it is combined with a column, and otherwise the time of arrival.
+        let isChoice: Bool = [.coalesce, .conditional].contains(value.kind)
+        copy.arguments = value.arguments.indices.map { index in
+            let hasColumn: Bool = value.arguments.indices.contains { $0 != index && value.arguments[$0].readsColumns }
+            return self.resolvingClock(in: value.arguments[index], isAge: isAge || hasColumn && !isChoice, at: range)
+        }
         return copy
     }
 
@@ -138,13 +143,13 @@ extension Binder {
         guard !table.computed.isEmpty else { return rows }
         var (outputs, fields) = (rows.plan.columns.map { (column: $0, value: $0.expression) }, rows.fields)
         for (position, field, value) in table.computed {
-            // Alone, now() is the time of arrival. Together with a column, it is the present, as it is in a query.
-            let bound = self.resolvingClock(in: value, isAge: value.readsColumns, at: range).withRange(
-                self.substituteRange ?? range
-            )
-            .replacingColumns { index, _ in rows.plan.columns[index].expression }
+            let bound: Expression = self.resolvingClock(in: value, isAge: false, at: range)
+                .withRange(self.substituteRange ?? range).replacingColumns { index, _ in
+                    rows.plan.columns[index].expression
+                }
             var column = self.makeColumn(for: field)
-            column.details.modifier = self.details(of: field.type, bound.modifier).modifier
+            let modifier: TypeModifier? = self.enumModifier(ofComputed: bound, named: field.name) ?? bound.modifier
+            column.details.modifier = self.details(of: field.type, modifier).modifier
             outputs.insert((column, bound), at: min(position, outputs.count))
             fields.insert(field, at: min(position, fields.count))
         }

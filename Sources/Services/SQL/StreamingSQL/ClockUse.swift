@@ -34,13 +34,16 @@ struct ClockUse {
         var (sources, shared, needed): ([Int: [Int]], Set<Int>, Set<Int>) = ([:], [], [])
         while let plan = plans.popLast() {
             plans += plan.inputs
-            switch plan.operation {
-            case .project(let values):
+            func define(_ values: [Expression]) {
                 for (column, value) in zip(plan.columns, values) { sources[column.id, default: []] += value.columnIDs }
+            }
+            switch plan.operation {
+            case .project(let values): define(values)
             case .shared(let table):
                 if shared.insert(table.id).inserted { plans.append(table.plan) }
-                pending += table.plan.columns.map(\.id)
-            case .unionAll, .recursion: pending += plan.inputs.flatMap(\.columns).map(\.id)
+                define(table.plan.columns.map(\.expression))
+            case .unionAll: for input in plan.inputs { define(input.columns.map(\.expression)) }
+            case .recursion: pending += plan.inputs.flatMap(\.columns).map(\.id)
             default: pending += plan.expressions.flatMap(\.columnIDs)
             }
         }

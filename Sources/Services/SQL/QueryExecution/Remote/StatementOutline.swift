@@ -49,6 +49,9 @@ package struct StatementOutline {
 
     private var target: String { self.operands.dropFirst().first ?? "" }
     var createdTable: String? { self.verb == "create" && self.operands.first == "table" ? self.target : nil }
+
+    /// The name of the object that the statement creates, without its schema.
+    var createdName: String? { self.verb == "create" ? self.target.split(separator: ".").last.map { String($0) } : nil }
     private var isSetting: Bool { ["set", "reset", "use"].contains(self.verb) }
     private var fillsTable: Bool { self.operands.first == "table" && self.operands.contains("as") }
 

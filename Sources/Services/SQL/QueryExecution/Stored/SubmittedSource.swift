@@ -155,15 +155,17 @@ package struct SubmittedSource {
     private func combinedObjects(among pinned: PinnedObjects) -> [[ObjectKey]] {
         guard self.isSQL else { return self.hasQuery || self.hasJoin ? [pinned.catalog.objects.map(\.key)] : [] }
         let bytes: [UInt8] = Array(self.source.bytes.prefix(pinned.programLength))
-        var (allowed, defined, groups): (Set<String>, [ObjectKey], [[ObjectKey]]) = ([], [], [])
+        var (allowed, defined, groups): (Set<String>, [String: [ObjectKey]], [[ObjectKey]]) = ([], [:], [])
         for range in QuerySession.statementRanges(in: bytes) {
             let outline = StatementOutline(Array(bytes[range]))
             if let (name, isOn) = outline.flag, ["allow_skew", "allow_stale"].contains(name) {
                 if isOn { allowed.insert(name) } else { allowed.remove(name) }
             }
             // A later statement may read an object through a definition of the job.
-            let keys: [ObjectKey] = defined + MentionedNames(in: outline.bytes).keys(in: pinned.catalog)
-            if outline.verb == "create" { defined = Set(keys).sorted() }
+            let names = MentionedNames(in: outline.bytes)
+            let keys: [ObjectKey] = Set(names.keys(in: pinned.catalog) + names.words.flatMap { defined[$0] ?? [] })
+                .sorted()
+            if let name = outline.createdName { defined[name] = keys }
             if allowed.isEmpty, !outline.isDeclaration { groups.append(keys) }
         }
         return groups
