@@ -113,7 +113,8 @@ class OtherTypes(Base):
 
     def test_a_use_that_would_have_the_rules_of_text_is_refused(self):
         for query, advice in (("FROM s ORDER BY m", "write m::TEXT"), ("SELECT split_part(c, 'a', 1) FROM s", "write lower(c)"),
-                              ("SELECT max(coalesce(c, '')) FROM s", "write lower(c)"), ("FROM s GROUP BY ROLLUP (id, e, c, n, m, a)", "text"),
+                              ("SELECT max(coalesce(c, '')) FROM s", "write lower(c)"),
+                              ("FROM s GROUP BY ROLLUP (id, e, c, n, m, a)", "text"),
                               ("FROM s WHERE n = '10.0.0.1/32'", "write n::TEXT"), ("FROM s WHERE e > 'top'", "not a label"),
                               ("SELECT count(*) FROM s GROUP BY coalesce(m, '9')", "write m::TEXT"),
                               ("SELECT m FROM s UNION SELECT '9'", "write m::TEXT"),

@@ -34,6 +34,8 @@ struct UnorderedForms {
         {
             self.counts.clock += 1
             if self.examples.shortHour == nil, text.count == 4 { self.examples.shortHour = text.excerpt }
+        } else if text.isDigit(at: 0), text.isDigit(at: text.count - 1) {
+            self.numberCount += 1
         } else if Self.units.contains(where: { Self.isAmount(text, of: $0) }) {
             self.counts.amount += 1
             if self.examples.amount == nil { self.examples.amount = text.excerpt }
