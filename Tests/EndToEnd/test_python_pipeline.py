@@ -286,8 +286,8 @@ class PythonPipeline(harness.WithCluster):
         self.addCleanup(self.cancel, job)
 
         def stored():
-            health = self.weir("why", job, check=False)
-            self.assertNotIn("failed", health.stdout.partition("\n")[0], health.stdout + health.stderr)
+            document = nodes.job_of(self.nodes, job) or {}
+            self.assertNotEqual(document.get("state"), "failed", document)
             return {row[:3]: int(row[3]) for row in database.query("SELECT * FROM traffic")}
 
         for minute, victim in enumerate([None, None, *["Python process", "worker", "node"] * 3, None]):
